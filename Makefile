@@ -15,10 +15,12 @@ BUILD_RELEASE := build -c release --static-swift-stdlib --product patina
 BUILD_BUDGET := build -c release --static-swift-stdlib --product budget
 # Tests that wait for sockets and threads. Beside whole simulations, which keep every core busy for minutes, they would wait in vain.
 WAITING := ^(RuntimeTests|WebTests|HTTPTests|ClientTests|AgentTests|LiveTests)\.
+# A test that hangs ends the run, and Swift says where each thread stands. Several times what the slowest machine takes.
+WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foreground --verbose --signal=QUIT --kill-after=2m
 # Those of every client library, whether or not another fails.
 TEST_CLIENTS = failed=; for test in clients/*/test.sh; do PATINA="$(abspath $(RELEASE))" "$$test" || failed=yes; done; [ -z "$$failed" ]
 # Has a folder of its own, because `make test` does not need it.
-SCHEMATHESIS := .venv/schemathesis==4.32.5
+SCHEMATHESIS := .venv/schemathesis-4.32.5
 # Comes with the toolchain. The library has no `main`, because the fuzzer has one.
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
@@ -46,8 +48,8 @@ test: deps lint ## Run everything that must hold: lint, unit tests, end-to-end t
 # precedence; the others share the cores with the compiler, which would be left with one of them for minutes if it came last.
 	@nice -n 19 bash -c '$(SWIFT) $(BUILD_RELEASE) && $(SWIFT) $(BUILD_BUDGET)' >.build/release.log 2>&1 & release=$$!; \
 	trap 'kill $$release 2>/dev/null || true' EXIT; \
-	$(TESTS) --no-parallel --filter '$(WAITING)'; \
-	nice -n 19 $(TESTS) --skip '$(WAITING)'; \
+	$(WITHIN) 15m $(TESTS) --no-parallel --filter '$(WAITING)'; \
+	$(WITHIN) 45m nice -n 19 $(TESTS) --skip '$(WAITING)'; \
 	echo 'Building the optimised executable'; \
 	wait $$release || { cat .build/release.log; exit 1; }
 	python3 scripts/e2e/run.py --jobs 2 --patina $(RELEASE) --debug-patina $(DEBUG)
@@ -88,8 +90,8 @@ test-subscriptions: release ## Kill agents under 1,000 subscribers for 10 minute
 soak: release ## Five agents under writes while machines, files and paths misbehave: no acknowledged row is lost (MINUTES=30)
 	python3 scripts/soak/cluster.py --patina $(RELEASE) --minutes $(or $(MINUTES),30) $(OPTIONS)
 
-soak-small: release ## One agent with 192 MiB, 1,024 descriptors and a read-only root outlives hungry queries and slow clients (MINUTES=60)
-	python3 scripts/soak/small.py --patina $(RELEASE) --minutes $(or $(MINUTES),60) $(OPTIONS)
+soak-small: release $(SCHEMATHESIS) ## One agent with 192 MiB, 1,024 descriptors and a read-only root outlives drawn requests, hungry queries and slow clients (MINUTES=60)
+	PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/soak/small.py --patina $(RELEASE) --minutes $(or $(MINUTES),60) $(OPTIONS)
 
 test-upgrade: release ## Run clusters of this build and an earlier one in every mixture (PREVIOUS=commit)
 	@[ -n "$(PREVIOUS)" ] || { echo 'make test-upgrade: say which commit: PREVIOUS=commit' >&2; exit 1; }
@@ -137,9 +139,11 @@ fuzz-dns: deps ## Answer a million mutated DNS packets
 fuzz-http: deps ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
 	WEB_FUZZ_CONNECTIONS=235000 $(SWIFT) test --filter 'WebTests\.FuzzTests'
 
-fuzz-openapi: release ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
-	@[ -d $(SCHEMATHESIS) ] || .venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $(SCHEMATHESIS) $(notdir $(SCHEMATHESIS))
+fuzz-openapi: release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
 	@PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/fuzz/openapi.py --patina $(RELEASE) $(OPTIONS)
+
+$(SCHEMATHESIS): | deps
+	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
 fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits
 	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test --filter 'RhaiTests\.ScriptFuzzTests'

@@ -7,8 +7,11 @@ and left: an agent has to bear clients that go away.
 """
 
 import argparse
+import collections
+import itertools
 import pathlib
 import sys
+import time
 
 import requests
 import schemathesis
@@ -65,11 +68,11 @@ def prepare(case, statements):
         case.path_parameters["id"] = Session.subscription
 
 
-def try_operation(agent, operation, examples):
+def try_operation(port, operation, examples, is_repeatable=True):
     """Raises what schemathesis found, with the curl command that shows it."""
-    address, answered = f"http://127.0.0.1:{agent.api_port}", {}
+    address, answered = f"http://127.0.0.1:{port}", {}
 
-    @settings(max_examples=examples, deadline=None, database=None, derandomize=True, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=examples, deadline=None, database=None, derandomize=is_repeatable, suppress_health_check=list(HealthCheck))
     @given(case=operation.as_strategy(), statements=draw.lists(draw.sampled_from(STATEMENTS), max_size=3))
     def run(case, statements):
         prepare(case, statements)
@@ -88,7 +91,7 @@ def try_document(agent, document, examples):
     for found in schema.get_all_operations():
         operation = found.ok()
         try:
-            answered = try_operation(agent, operation, examples)
+            answered = try_operation(agent.api_port, operation, examples)
             check_equal(agent.process.poll(), None, "exit code of the agent")
             check(agent.client().request("GET", "/v1/health").status == 200, "the agent is not healthy any more")
             counts = ", ".join(f"{count} times {status}" for status, count in sorted(answered.items()))
@@ -103,11 +106,29 @@ def try_document(agent, document, examples):
     return passed, failed
 
 
+def keep_trying(port, seconds):
+    """Goes through the operations of an agent that others keep busy, with new requests each time. Raises what schemathesis found."""
+    document = requests.get(f"http://127.0.0.1:{port}/v1/openapi.json", timeout=PATIENCE).json()
+    operations = [found.ok() for found in schemathesis.openapi.from_dict(document).get_all_operations()]
+    answered, end = collections.Counter(), time.monotonic() + seconds
+    for operation in itertools.cycle(operations):
+        if time.monotonic() >= end:
+            return answered
+        answered.update(try_operation(port, operation, 10, is_repeatable=False))
+        # Drawing a request takes far longer than answering it.
+        time.sleep(1)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--patina", default=".build/release/patina", help="the executable to test")
     parser.add_argument("--examples", type=int, default=300, help="requests for each operation (default: 300)")
+    parser.add_argument("--port", type=int, help="of an agent on this machine that runs already, in place of a new one")
+    parser.add_argument("--seconds", type=float, default=60, help="how long that agent is sent requests (default: 60)")
     parsed = parser.parse_args()
+    if parsed.port:
+        print(", ".join(f"{count} times {status}" for status, count in sorted(keep_trying(parsed.port, parsed.seconds).items())))
+        return 0
     workspace = Workspace(parsed.patina)
     try:
         (agent,) = workspace.cluster(1)

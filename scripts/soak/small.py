@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """One agent with little of everything: 192 MiB of memory, 1,024 descriptors and a root that cannot be written.
 
-Hungry queries, followed queries that take long, slow clients and writers are at it all the time. It must outlive them, keep what it
-acknowledged, and answer ordinary clients meanwhile. The memory is a control group's where this machine lets us make one;
-elsewhere it is looked at, and too much is a failure.
+Hungry queries, followed queries that take long, slow clients, writers and requests that are drawn from its OpenAPI document are at it all
+the time. It must outlive them, keep what it acknowledged, and answer ordinary clients meanwhile. The memory is a control group's where
+this machine lets us make one; elsewhere it is looked at, and too much is a failure.
 """
 
 import argparse
@@ -21,35 +21,36 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
-from harness import Agent, Failure, Workspace, check  # noqa: E402
+from harness import SCHEMA, Agent, Failure, Workspace, check  # noqa: E402
 from readers import Follower  # noqa: E402
 from streams import Loop, request  # noqa: E402
 
 MEBIBYTE = 1 << 20
-SCHEMA = """
-CREATE TABLE rows (id INTEGER PRIMARY KEY NOT NULL, n INTEGER, text TEXT);
+DRAWING = pathlib.Path(__file__).resolve().parents[1] / "fuzz" / "openapi.py"
+TABLES = """
+CREATE TABLE bulk (id INTEGER PRIMARY KEY NOT NULL, n INTEGER, text TEXT);
 CREATE TABLE marks (id INTEGER PRIMARY KEY NOT NULL, n INTEGER);
 """
 SERIES = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s WHERE x < {}) "
 ROWS = 100_000
 HUNGRY = [
-    "SELECT * FROM rows ORDER BY text",
-    "SELECT a.text || b.text FROM rows a, rows b ORDER BY 1",
-    "SELECT count(DISTINCT a.text || b.n) FROM rows a, rows b",
-    "SELECT group_concat(text) FROM rows",
-    "SELECT json_group_array(text) FROM rows, (SELECT 1 FROM rows LIMIT 50)",
+    "SELECT * FROM bulk ORDER BY text",
+    "SELECT a.text || b.text FROM bulk a, bulk b ORDER BY 1",
+    "SELECT count(DISTINCT a.text || b.n) FROM bulk a, bulk b",
+    "SELECT group_concat(text) FROM bulk",
+    "SELECT json_group_array(text) FROM bulk, (SELECT 1 FROM bulk LIMIT 50)",
     "SELECT hex(zeroblob(200000000))",
     SERIES.format(10**12) + "SELECT x, hex(randomblob(1000)) FROM s ORDER BY 2",
     SERIES.format(10**15) + "SELECT count(*) FROM s",
-    "SELECT a.*, b.* FROM rows a, rows b",
+    "SELECT a.*, b.* FROM bulk a, bulk b",
 ]
 FOLLOWED = [
-    "SELECT n % 1000, count(*), max(text) FROM rows GROUP BY 1",
-    "SELECT count(DISTINCT a.n || b.n) FROM rows a, rows b",
-    "SELECT id, text FROM rows WHERE id % 7 = {}",
-    "SELECT * FROM rows",
-    "SELECT a.id FROM rows a JOIN rows b ON a.n = b.n + {} ORDER BY b.text LIMIT 10",
-    "SELECT id FROM rows WHERE text ->> '$.x' = {}",
+    "SELECT n % 1000, count(*), max(text) FROM bulk GROUP BY 1",
+    "SELECT count(DISTINCT a.n || b.n) FROM bulk a, bulk b",
+    "SELECT id, text FROM bulk WHERE id % 7 = {}",
+    "SELECT * FROM bulk",
+    "SELECT a.id FROM bulk a JOIN bulk b ON a.n = b.n + {} ORDER BY b.text LIMIT 10",
+    "SELECT id FROM bulk WHERE text ->> '$.x' = {}",
 ]
 # The first makes the root read-only for the agent, but for its own directory.
 READ_ONLY = """
@@ -136,7 +137,7 @@ class Crowd:
 
     def slow(self, draw):
         """Takes nothing for a while."""
-        with self.connect("/v1/queries", "SELECT a.text, b.text FROM rows a, rows b"):
+        with self.connect("/v1/queries", "SELECT a.text, b.text FROM bulk a, bulk b"):
             self.stop.wait(draw.uniform(1, 20))
 
     def follower(self, draw):
@@ -149,7 +150,7 @@ class Crowd:
     def writer(self, draw):
         """Changes many rows at once."""
         first = draw.randrange(ROWS)
-        update = f"UPDATE rows SET n = n + 1, text = hex(randomblob(100)) WHERE id BETWEEN {first} AND {first + 2000}"
+        update = f"UPDATE bulk SET n = n + 1, text = hex(randomblob(100)) WHERE id BETWEEN {first} AND {first + 2000}"
         with self.connect("/v1/transactions", [update]) as connection:
             connection.recv(1 << 12)
 
@@ -195,7 +196,7 @@ class Customer:
 
 
 def soak(workspace, minutes, megabytes, descriptors):
-    agent = Agent(workspace, "small", schema=SCHEMA)
+    agent = Agent(workspace, "small", schema=SCHEMA + TABLES)
     is_bounded = confine(agent, megabytes, descriptors)
     if not is_bounded:
         text = agent.configuration.read_text()
@@ -203,13 +204,16 @@ def soak(workspace, minutes, megabytes, descriptors):
     agent.start()
     client = agent.client(timeout=60)
     for first in range(0, ROWS, 10_000):
-        client.execute(SERIES.format(10_000) + f"INSERT INTO rows SELECT {first} + x, x, hex(randomblob(100)) FROM s")
+        client.execute(SERIES.format(10_000) + f"INSERT INTO bulk SELECT {first} + x, x, hex(randomblob(100)) FROM s")
     customer, crowd = Customer(agent), Crowd(agent)
     for work, count in ((crowd.hungry, 24), (crowd.slow, 24), (crowd.follower, 60), (crowd.writer, 3), (crowd.idle, 700)):
         crowd.add(work, count)
-    most, end = 0, time.monotonic() + minutes * 60
+    drawing = subprocess.Popen(
+        [sys.executable, DRAWING, "--port", str(agent.api_port), "--seconds", str(minutes * 60)], stdout=subprocess.PIPE, text=True
+    )
+    most = 0
     try:
-        while time.monotonic() < end:
+        while drawing.poll() is None:
             check(agent.process.poll() is None, f"the agent ended with {agent.process.returncode}\n{agent.log_end()}")
             with contextlib.suppress(OSError):
                 most = max(most, agent.resident_bytes("RssAnon"))
@@ -218,9 +222,12 @@ def soak(workspace, minutes, megabytes, descriptors):
             time.sleep(0.2)
     finally:
         crowd.stop.set()
+        drawing.kill()
         times = ", ".join(f"{what} {took:.2f} s" for what, took in customer.slowest.items())
         print(f"    {customer.written} writes, {customer.refused} refusals, at most {most // MEBIBYTE} MiB; slowest: {times}")
         print(f"    beside them: {crowd.counts}")
+    check(drawing.returncode == 0, f"a drawn request was not answered as the document says\n{agent.log_end()}")
+    print(f"    drawn requests: {drawing.communicate()[0].strip()}")
     for thread in crowd.threads:
         thread.join(20)
     check(customer.client.scalar("SELECT count(*) FROM marks") == customer.written, "all marks are there")

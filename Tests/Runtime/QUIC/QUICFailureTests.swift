@@ -84,9 +84,10 @@ import Testing
         try await withPeers([a]) {
             try await connect(a, b)
             try await b.kill()
+            // Before anybody can say so: a late acknowledgement is answered with a reset, too, and the message would take a new connection.
+            try await a.on { $0.sendMessage(to: target, pattern(500)) }
             let again = try await TestPeer.start(security, at: target)
             try await withPeers([again]) {
-                try await a.on { $0.sendMessage(to: target, pattern(500)) }
                 try await expectSoon("the loss is told") { a.recorder.state.peersLost == [target] }
                 #expect(try await a.counters.resetsReceived == 1)
                 #expect(try await a.counters.messagesDropped == 1)

@@ -82,9 +82,10 @@ import Testing
         let identity = try certificates.identity()
         var handler = ScriptedHandler()
         handler.answer = { _, exchange in
+            // First: whoever has read a line looks for its exchange at once.
+            exchanges.change { $0.append(exchange) }
             exchange.begin(status: 200)
             _ = exchange.write(Array("one\n".utf8)) { _ in }
-            exchanges.change { $0.append(exchange) }
         }
         try await withServer(handler, identity: identity) { address in
             let endpoint = WebEndpoint.secure(address, try certificates.trust())

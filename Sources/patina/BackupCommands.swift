@@ -190,7 +190,7 @@ struct RestoreCommand: ParsableCommand {
                 let actor = result.actor.map { "actor \($0.description)" } ?? "a new actor id at the next start"
                 Output.line("\(database): \(before) before, \(result.bytes) bytes now, \(actor)")
             }
-            if let warning = Self.warning(of: database, configuration.database.tombstoneRetention) { Output.error(warning) }
+            if let warning = Self.warning(of: database, configuration.database.store.tombstoneRetention) { Output.error(warning) }
         } catch {
             ProgressLine.clear()
             throw Failure("\(error)")

@@ -33,14 +33,27 @@ struct ConfigurationTests {
 
     @Test("configuration: a minimal file gives the defaults")
     func minimal() throws {
-        var expected = AgentConfiguration(
-            database: .init(path: "/data/state.db"), api: .init(bind: [Address(ipv4: 0x7F00_0001, port: 8_080)]),
-            gossip: .init(bind: Address(ipv4: 0x7F00_0001, port: 4_001), security: .plaintext))
-        #expect(try parse(Self.minimal) == expected)
-        #expect(expected.admin.socketPath == "/var/run/corrosion/admin.sock")
-        #expect(expected.database.cacheKiB == nil)
-        expected.warnings = ["x"]
-        #expect(try parse(Self.minimal) != expected)
+        let found = try parse(Self.minimal)
+        #expect(found.database.path == "/data/state.db" && found.database.cacheKiB == nil && found.database.schemaPaths == [])
+        #expect(found.database.store.synchronous == .full && !found.database.allowDestructiveSchema)
+        #expect(found.api == .init(bind: [Address(ipv4: 0x7F00_0001, port: 8_080)]))
+        #expect(found.gossip == .init(bind: Address(ipv4: 0x7F00_0001, port: 4_001), security: .plaintext))
+        #expect(found.admin.socketPath == "/var/run/corrosion/admin.sock")
+        #expect(found.log == .init() && found.consul == .init() && found.services == .init())
+        #expect(found.templates == [] && found.warnings == [])
+    }
+
+    @Test(
+        "reload: a change is named by the section that it stands in",
+        arguments: [
+            ("", []), ("external_addr = '127.0.0.2:4001'", []), ("region = 'ams'", ["[gossip]"]), ("[perf]\nsql_tx_timeout = 5", ["[perf]"]),
+            ("[api.dns]\naddr = '127.0.0.1:8600'\n[consul]\ndatacenter = 'ams'", ["[api.dns]", "[consul]"]),
+            ("[[template]]\nsource = 'a'\ndestination = 'b'", ["[[template]]"]),
+        ] as [(String, [String])])
+    func changedSections(lines: String, sections: [String]) throws {
+        let (running, new) = (try parse(Self.minimal), try parse("\(Self.minimal)\n\(lines)"))
+        #expect(Settings.sections(changedFrom: running, to: new) == sections)
+        #expect(Settings.sections(changedFrom: new, to: running) == sections)
     }
 
     @Test("configuration: every key is read, by its name and by its alias")
@@ -80,7 +93,7 @@ struct ConfigurationTests {
             """)
         #expect(configuration.database.schemaPaths == ["/etc/schema", "/etc/more.sql"])
         #expect(configuration.database.cacheKiB == 2_048)
-        #expect(configuration.database.synchronous == .full)
+        #expect(configuration.database.store.synchronous == .full)
         #expect(configuration.api.bind == [Address("127.0.0.1:8080"), Address("[::1]:8081")])
         #expect(configuration.api.endpointName == "here")
         #expect(configuration.api.bearerToken == "secret")
@@ -323,12 +336,12 @@ struct ConfigurationTests {
     @Test("configuration: retention of tombstones and size of the log")
     func maintenance() throws {
         let plain = try parse(Self.minimal).database
-        #expect(plain.tombstoneRetention == nil)
-        #expect(plain.logBytes == 64 << 20)
+        #expect(plain.store.tombstoneRetention == nil)
+        #expect(plain.store.logBytes == 64 << 20)
         let environment = ["DB__TOMBSTONE_RETENTION_SECS": "604800", "PERF__WAL_THRESHOLD_MB": "5120"]
         let given = try parse(Self.minimal, environment).database
-        #expect(given.tombstoneRetention == .seconds(604_800))
-        #expect(given.logBytes == 5_120 << 20)
+        #expect(given.store.tombstoneRetention == .seconds(604_800))
+        #expect(given.store.logBytes == 5_120 << 20)
         #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["DB__TOMBSTONE_RETENTION_SECS": "60"]) }
         #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["PERF__WAL_THRESHOLD_MB": "0"]) }
     }
@@ -336,11 +349,11 @@ struct ConfigurationTests {
     @Test("configuration: tables with keys of their own, and the largest transaction")
     func transactions() throws {
         let plain = try parse(Self.minimal).database
-        #expect(plain.localKeys == [])
-        #expect(plain.largestTransaction == 1_000_000)
+        #expect(plain.store.localKeys == [])
+        #expect(plain.store.largestTransaction == 1_000_000)
         let given = try parse(Self.minimal, ["DB__LOCAL_KEYS": "jobs", "PERF__LARGEST_TRANSACTION": "5000"]).database
-        #expect(given.localKeys == ["jobs"])
-        #expect(given.largestTransaction == 5_000)
+        #expect(given.store.localKeys == ["jobs"])
+        #expect(given.store.largestTransaction == 5_000)
         #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["PERF__LARGEST_TRANSACTION": "0"]) }
         #expect(plain.longestTransaction == .seconds(60))
         #expect(try parse(Self.minimal, ["PERF__SQL_TX_TIMEOUT": "5"]).database.longestTransaction == .seconds(5))

@@ -55,6 +55,12 @@ def test_the_address_follows_the_file(workspace):
 
     wait_until(knows, 20, f"the other agent knows the new address\n{first.log_end()}")
     check("used from the next start on: [log]" in first.log_text(), f"a change that needs a restart is named\n{first.log_end()}")
+    reload = [workspace.patina, "--admin-path", first.admin, "reload"]
+    for is_named in (True, False):
+        done = run(reload)
+        check(("[log]" in done.stdout + done.stderr) == is_named, f"a change is named as long as the agent runs without it: {done}")
+        if is_named:
+            change(first, 'format = "json"\n', "")
     second.client().execute("INSERT INTO t VALUES (1, 'there')")
     wait_until(lambda: first.client().scalar("SELECT count(*) FROM t") == 1, 10, "rows arrive there")
 

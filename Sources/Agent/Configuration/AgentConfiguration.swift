@@ -7,7 +7,7 @@ import PatinaStore
 import PatinaTemplates
 
 /// What an agent is told: the file, the environment over it, and defaults. Read once, at start.
-public struct AgentConfiguration: Hashable, Sendable {
+public struct AgentConfiguration: Sendable {
     public var database: Database
     public var api: API
     public var gossip: Gossip
@@ -35,6 +35,8 @@ public struct AgentConfiguration: Hashable, Sendable {
     public var warnings: [String] = []
     /// The file has a token in it. One from the environment is none.
     var hasSecretsInFile = false
+    /// The keys as the file and the environment gave them, by their proper names.
+    var given = ConfigurationTable()
 
     public init(database: Database, api: API, gossip: Gossip) {
         self.database = database
@@ -43,7 +45,7 @@ public struct AgentConfiguration: Hashable, Sendable {
     }
 
     /// `[db]`
-    public struct Database: Hashable, Sendable {
+    public struct Database: Sendable {
         public var path: String
         /// Schema files, or directories of which every `.sql` file is taken.
         public var schemaPaths: [String] = []
@@ -51,23 +53,18 @@ public struct AgentConfiguration: Hashable, Sendable {
         public var allowDestructiveSchema = false
         /// Bound of the writing connection's page cache; nil: see `MemoryBudget`.
         public var cacheKiB: Int?
-        public var synchronous: Synchronous = .full
-        /// How old a deletion must be before its tombstone is removed; nil: never. The same on all nodes.
-        public var tombstoneRetention: Duration?
-        /// Tables that keep SQLite's numbering of rows that are inserted without a key.
-        public var localKeys: [String] = []
+        /// What the store is told, by keys of `[db]` and `[perf]`. The shares of `MemoryBudget` are put in at the start.
+        public var store = StoreOptions()
         /// The directory of the log of subscriptions; nil: it lies beside the database.
         public var subscriptionsPath: String?
-        /// Bytes of changes that are kept for programs which follow all of them.
-        public var historyBytes = 64 << 20
-        /// `perf.largest_transaction`: rows that one transaction may change.
-        public var largestTransaction = 1_000_000
         /// `perf.sql_tx_timeout`: how long a transaction may keep others from writing; nil: as long as it needs.
         public var longestTransaction: Duration? = .seconds(60)
-        /// `perf.wal_threshold_mb`: the size that the write-ahead log's file is cut to when it begins anew.
-        public var logBytes: Int64 = 64 << 20
 
-        public init(path: String) { self.path = path }
+        public init(path: String) {
+            self.path = path
+            // Who embeds a store chooses; who runs an agent loses nothing unless they say so.
+            store.synchronous = .full
+        }
     }
 
     /// `[api]`
@@ -199,6 +196,9 @@ public struct AgentConfiguration: Hashable, Sendable {
         public var dns: Address?
         /// The datacenter in it counts for both.
         public var dnsSettings = DNSSettings()
+
+        /// Some door answers from the catalogue of services.
+        var areOffered: Bool { consul != nil || dns != nil }
 
         public init() {}
     }

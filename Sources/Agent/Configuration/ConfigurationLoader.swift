@@ -66,6 +66,7 @@ extension AgentConfiguration {
         configuration.templates = try templates(reader)
         for setting in Settings.all { try setting.read?(reader, setting.key, &configuration) }
         configuration.hasSecretsInFile = hasSecrets
+        configuration.given = tree
         configuration.warnings = warnings + configuration.openDoors
         return configuration
     }

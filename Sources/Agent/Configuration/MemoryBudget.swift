@@ -9,6 +9,10 @@ struct MemoryBudget: Hashable, Sendable {
     let cacheKiB: Int
     /// `perf.memory_mb`, in bytes.
     let requestBytes: Int
+    /// What SQLite may take of it for all statements together.
+    var queryBytes: Int { requestBytes / 2 }
+    /// What one transaction may change of it, in keys and values.
+    var changeBytes: Int { requestBytes }
     /// Bytes of request bodies that may be there at once. Whoever raises `api.max_body_bytes` means it.
     let bodiesBytes: Int
     /// Pages that one reading connection keeps.
@@ -48,8 +52,8 @@ struct MemoryBudget: Hashable, Sendable {
 
 extension RuntimeConfiguration {
     mutating func apply(_ memory: MemoryBudget) {
-        cacheKiB = memory.cacheKiB
-        readerCacheKiB = memory.readerCacheKiB
+        store.cacheKiB = memory.cacheKiB
+        store.readerCacheKiB = memory.readerCacheKiB
         subscriptions.resultBytes = memory.resultBytes
         unfollowedBytes = memory.waitingBytes
         limits.pendingBytes = min(limits.pendingBytes, memory.waitingBytes)

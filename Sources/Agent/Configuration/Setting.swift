@@ -13,6 +13,8 @@ public struct Setting: Sendable {
     public var isRequired = false
     /// The sample sets it plainly: the file would be refused without it, or something else in its place.
     public var isInSample = false
+    /// A running agent takes it over when it reads its file again.
+    public var isReloaded = false
     /// An example as TOML: what applies when the key is missing, unless `fallback` says otherwise.
     public let value: String
     /// What applies when the key is missing, in words.
@@ -23,14 +25,15 @@ public struct Setting: Sendable {
     var read: Reading?
 
     init(
-        _ key: String, aliases: [String] = [], ours: Bool = false, required: Bool = false, sampled: Bool = false, _ value: String,
-        fallback: String? = nil, _ meaning: String, read: Reading? = nil
+        _ key: String, aliases: [String] = [], ours: Bool = false, required: Bool = false, sampled: Bool = false, reloaded: Bool = false,
+        _ value: String, fallback: String? = nil, _ meaning: String, read: Reading? = nil
     ) {
         self.key = key
         self.aliases = aliases
         isOurs = ours
         isRequired = required
         isInSample = required || sampled
+        isReloaded = reloaded
         self.value = value
         self.fallback = fallback
         self.meaning = meaning
@@ -59,8 +62,7 @@ extension Settings {
     public static var sample: String {
         var text = "# Every key that a configuration may have. What is commented out is the default, or an example where there is none.\n"
         for section in sections {
-            let heading = section.isList ? "[[\(section.name)]]" : "[\(section.name)]"
-            text += "\n\(section.isOptional ? "# " : "")\(heading)\n"
+            text += "\n\(section.isOptional ? "# " : "")\(section.heading)\n"
             for setting in section.settings {
                 let key = setting.key.dropFirst(section.name.count + 1)
                 let meaning = setting.meaning.replacing("`", with: "")

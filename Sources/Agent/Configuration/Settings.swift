@@ -13,6 +13,8 @@ public enum Settings {
         /// There may be many of it: `[[template]]`.
         var isList = false
         let settings: [Setting]
+
+        var heading: String { isList ? "[[\(name)]]" : "[\(name)]" }
     }
 
     static let sections = [
@@ -26,6 +28,14 @@ public enum Settings {
     ]
 
     static let all = sections.flatMap(\.settings)
+
+    /// The headings of the sections in which a key differs that is read at the start only.
+    static func sections(changedFrom running: AgentConfiguration, to new: AgentConfiguration) -> [String] {
+        sections.filter { section in
+            let paths = section.isList ? [[section.name]] : section.settings.filter { !$0.isReloaded }.map(\.path)
+            return paths.contains { running.given[$0] != new.given[$0] }
+        }.map(\.heading)
+    }
 
     private static let database: [Setting] = [
         Setting(
@@ -59,7 +69,7 @@ public enum Settings {
                 + "wait together share; `\"normal\"`: only a crash of the process. A power loss takes back the newest "
                 + "writes then, and those that no other node had seen are lost"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let synchronous: Synchronous = try reader.choice(key) { new.database.synchronous = synchronous }
+            if let synchronous: Synchronous = try reader.choice(key) { new.database.store.synchronous = synchronous }
         },
         Setting(
             "db.local_keys", ours: true, "[]",
@@ -67,7 +77,7 @@ public enum Settings {
                 + "one node alone inserts into. In all others such keys are large numbers that no other node makes up "
                 + "([merging.md](merging.md))"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let tables = try reader.strings(key) { new.database.localKeys = tables }
+            if let tables = try reader.strings(key) { new.database.store.localKeys = tables }
         },
         Setting(
             "db.subscriptions_path", "\"/var/lib/patina/subscriptions\"", fallback: "beside the database",
@@ -77,14 +87,14 @@ public enum Settings {
             "db.change_history_mb", ours: true, "64",
             "1 to 65536: how much is kept for programs that follow all changes (`GET /v1/changes`)"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let size = try reader.integer(key, in: 1...65_536) { new.database.historyBytes = Int(size) << 20 }
+            if let size = try reader.integer(key, in: 1...65_536) { new.database.store.historyBytes = Int(size) << 20 }
         },
         Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
             "3600 or more, the same on all nodes: deletions are forgotten when they are so old. No node may then be cut off for more than "
                 + "half of it ([tombstones.md](tombstones.md)). Without it they are remembered for ever"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) { new.database.tombstoneRetention = .seconds(seconds) }
+            if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) { new.database.store.tombstoneRetention = .seconds(seconds) }
         },
     ]
 
@@ -146,7 +156,8 @@ public enum Settings {
     private static let gossip: [Setting] = [
         Setting("gossip.bind_addr", aliases: ["addr"], required: true, "\"10.0.0.1:4001\"", "the UDP address for other nodes"),
         Setting(
-            "gossip.external_addr", "\"203.0.113.1:4001\"", fallback: "the bound address", "the address that other nodes are told"
+            "gossip.external_addr", reloaded: true, "\"203.0.113.1:4001\"", fallback: "the bound address",
+            "the address that other nodes are told"
         ) { (reader, key, new) throws(ConfigurationError) in new.gossip.external = try reader.address(key) },
         Setting(
             "gossip.bootstrap", "[]", "where to look for the cluster: `host:port`, `address:port`, either without the port (4001)"
@@ -279,7 +290,7 @@ public enum Settings {
             "rows that one transaction may change, 1000 to 100000000; one that changes more is refused, with advice how to split it. "
                 + "Each takes 48 bytes and its values of `memory_mb`"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let rows = try reader.integer(key, in: 1_000...100_000_000) { new.database.largestTransaction = Int(rows) }
+            if let rows = try reader.integer(key, in: 1_000...100_000_000) { new.database.store.largestTransaction = Int(rows) }
         },
         Setting(
             "perf.memory_mb", ours: true, "256", fallback: "`256`, or a quarter of the memory where that is less",
@@ -310,7 +321,7 @@ public enum Settings {
             "the size that the file of the write-ahead log is cut to when it begins anew, 1 to 1048576; a log of four times that size is "
                 + "warned of: a long read holds it back, or more is written than the disk takes, and then transactions are slowed down"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let megabytes = try reader.integer(key, in: 1...1_048_576) { new.database.logBytes = megabytes << 20 }
+            if let megabytes = try reader.integer(key, in: 1...1_048_576) { new.database.store.logBytes = megabytes << 20 }
         },
     ]
 

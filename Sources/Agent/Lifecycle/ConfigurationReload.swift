@@ -7,8 +7,8 @@ import Synchronization
 final class ConfigurationReload: Sendable {
     private let file: String?
     private let node: any AgentNode
-    /// As the file was when it was read last; nil when it could not be.
-    private let known: Mutex<AgentConfiguration?>
+    /// What the agent was started with.
+    private let running: AgentConfiguration
     private let external: Mutex<Address?>
     /// What follows when all files have been read again.
     private let follower = Mutex<(@Sendable () -> Void)?>(nil)
@@ -17,7 +17,7 @@ final class ConfigurationReload: Sendable {
     init(file: String?, _ configuration: AgentConfiguration, node: any AgentNode) {
         self.file = file
         self.node = node
-        known = Mutex(file.flatMap { try? AgentConfiguration.load(file: $0) })
+        running = configuration
         external = Mutex(configuration.gossip.external)
     }
 
@@ -32,12 +32,9 @@ final class ConfigurationReload: Sendable {
         if let file {
             do throws(ConfigurationError) {
                 let new = try AgentConfiguration.load(file: file)
-                let old = known.withLock { known in
-                    defer { known = new }
-                    return known
-                }
                 external.withLock { $0 = new.gossip.external }
-                if let old, case let changed = Self.sections(old, new), !changed.isEmpty {
+                let changed = Settings.sections(changedFrom: running, to: new)
+                if !changed.isEmpty {
                     notes.append(
                         .log(
                             level: "warn",
@@ -51,21 +48,5 @@ final class ConfigurationReload: Sendable {
             notes.append(.log(level: "info", message: "other nodes are told \(address) as the address of this one"))
         }
         return notes
-    }
-
-    /// The sections in which something differs that is read at the start only.
-    private static func sections(_ old: AgentConfiguration, _ new: AgentConfiguration) -> [String] {
-        var gossip = old.gossip
-        gossip.external = new.gossip.external
-        let differences = [
-            ("[db]", old.database != new.database), ("[api]", old.api != new.api), ("[gossip]", gossip != new.gossip),
-            ("[admin]", old.admin != new.admin), ("[log]", old.log != new.log), ("[[template]]", old.templates != new.templates),
-            ("[consul]", old.consul != new.consul), ("[services]", old.services != new.services),
-            (
-                "[perf]",
-                old.availableBytes != new.availableBytes || old.requestBytes != new.requestBytes || old.temporaryBytes != new.temporaryBytes
-            ),
-        ]
-        return differences.filter(\.1).map(\.0)
     }
 }

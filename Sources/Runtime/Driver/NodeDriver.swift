@@ -296,7 +296,7 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     private func store(_ operation: StoreOperation, _ token: StoreToken) {
-        let wallClock = configuration.wallClock
+        let wallClock = configuration.store.wallClock
         switch operation {
         case .apply(let chunks, _):
             running?.writer.perform(operation) { [self] result in

@@ -94,7 +94,9 @@ public final class NodeRuntime: Sendable {
         bounds.turn = configuration.longestTransaction
         watchdog.start()
         let subscriptions = SubscriptionThread(pendingBytes: configuration.unfollowedBytes, fatal: fatal)
-        var storeOptions = configuration.storeOptions
+        var storeOptions = configuration.store
+        storeOptions.limits = configuration.limits
+        storeOptions.leavesCheckpoints = true
         storeOptions.feed = subscriptions.feed
         let opened: WriterThread.Opened
         do {
@@ -380,23 +382,6 @@ extension RuntimeConfiguration {
         guard let subscriptionsPath else { return path + "-subscriptions" }
         try? Files.makeDirectory(subscriptionsPath)
         return subscriptionsPath + "/subscriptions.db"
-    }
-
-    fileprivate var storeOptions: StoreOptions {
-        var options = StoreOptions()
-        options.synchronous = synchronous
-        options.cacheKiB = cacheKiB
-        options.readerCacheKiB = readerCacheKiB
-        options.limits = limits
-        options.tombstoneRetention = tombstoneRetention
-        options.localKeys = localKeys
-        options.builtInTables = builtInTables
-        options.largestTransaction = largestTransaction
-        options.historyBytes = historyBytes
-        options.logBytes = logBytes
-        options.leavesCheckpoints = true
-        options.wallClock = wallClock
-        return options
     }
 
     fileprivate func node(_ opened: WriterThread.Opened, address: Address, bootstrap: [Address]) -> NodeConfiguration {

@@ -7,30 +7,14 @@ import PatinaStore
 public struct RuntimeConfiguration: Sendable {
     /// The database.
     public var location: StoreLocation
-    /// How durable an acknowledged transaction is.
-    public var synchronous: Synchronous = .normal
-    /// How old a deletion must be before its tombstone is removed; nil: never. The same on all nodes; see `StoreOptions`.
-    public var tombstoneRetention: Duration?
-    /// Tables that keep SQLite's numbering of rows that are inserted without a key; see `StoreOptions`.
-    public var localKeys: [String] = []
-    /// Tables that whoever starts this makes unasked; see `StoreOptions`.
-    public var builtInTables: [SchemaFile] = []
-    /// Rows that one transaction may change.
-    public var largestTransaction = 1_000_000
+    /// How it is opened. Its `limits` are replaced by `limits` below; who follows it and who moves its log is the runtime's business.
+    public var store = StoreOptions()
     /// How long a local transaction may keep others from writing, merges included, whatever its own timeout; nil: as long as it needs.
     /// While nobody else wants to write it goes on.
     public var longestTransaction: Duration? = .seconds(60)
     /// The directory of the log of subscriptions, made when it is missing; nil: the log lies beside the database.
     public var subscriptionsPath: String?
-    /// Bytes of changes that are kept for programs which follow all of them.
-    public var historyBytes = 64 << 20
-    /// Bytes that the write-ahead log's file is cut to when it begins anew.
-    public var logBytes: Int64 = 64 << 20
     public var maintenance = MaintenanceConfiguration()
-    /// Bound of the writing connection's page cache.
-    public var cacheKiB = 1_048_576
-    /// Bound of the pages that each reading connection keeps.
-    public var readerCacheKiB = 16_384
     /// Bounds of followed queries.
     public var subscriptions = SubscriptionLimits()
     /// Bytes of changes that wait until followed queries have been brought up to date with earlier ones. Beyond them queries run whole.
@@ -76,8 +60,6 @@ public struct RuntimeConfiguration: Sendable {
     public var loop: EventLoop?
     /// Where to record everything that the node handles and wants; nil: nowhere.
     public var recording: RecordingConfiguration?
-    /// Nanoseconds since 1970: what time stamps are made of.
-    public var wallClock: @Sendable () -> Int64 = systemWallClock
     /// Receives everything that the node tells of itself, on the event loop. Must not block.
     public var observe: (@Sendable (Notice) -> Void)?
 
@@ -87,23 +69,5 @@ public struct RuntimeConfiguration: Sendable {
     public init(location: StoreLocation, quic: QUICConfiguration) {
         self.location = location
         self.quic = quic
-    }
-}
-
-/// Why a runtime did not start, when neither the store nor the transport says it better.
-public enum RuntimeError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A bootstrap entry cannot be understood.
-    case bootstrap(entry: String, reason: String)
-    /// A value of the configuration is out of its bounds.
-    case configuration(String)
-    /// What the node does cannot be recorded there.
-    case recording(directory: String, reason: String)
-
-    public var description: String {
-        switch self {
-        case .bootstrap(let entry, let reason): "bootstrap entry \"\(entry)\": \(reason)"
-        case .configuration(let reason): reason
-        case .recording(let directory, let reason): "cannot record to \(directory): \(reason)"
-        }
     }
 }

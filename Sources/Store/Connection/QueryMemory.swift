@@ -16,6 +16,7 @@ public enum QueryMemory {
     }
 
     private static let limit = Atomic<Int>(.max)
+    private static let changeLimit = Atomic<Int>(.max)
     private static let used = Atomic<Int>(0)
     /// What transactions have of it, and what followed queries have.
     private static let usedByTransactions = Atomic<Int>(0)
@@ -33,8 +34,15 @@ public enum QueryMemory {
     ///
     /// - Returns: false when SQLite was used before: then there is no bound.
     @discardableResult
-    public static func bound(to bytes: Int) -> Bool {
+    public static func bound(to bytes: Int) -> Bool { bound(to: bytes, largestChange: bytes > .max / 2 ? .max : 2 * bytes) }
+
+    /// As above, for whoever divides the memory.
+    ///
+    /// - Parameter largestChange: bytes that one transaction may change, in keys and values.
+    @discardableResult
+    package static func bound(to bytes: Int, largestChange: Int) -> Bool {
         limit.store(bytes, ordering: .relaxed)
+        changeLimit.store(largestChange, ordering: .relaxed)
         SQLiteLibrary.prepare()
         return isInstalled
     }
@@ -77,11 +85,8 @@ public enum QueryMemory {
     /// The pages that a connection keeps of a database file are nobody's: they can be read again, and have a bound of their own.
     static func forPages<Result>(_ body: () -> Result) -> Result { run(as: .nobody, body) }
 
-    /// Bytes that a transaction may change, in keys and values: they are kept until it commits. As much again as all statements may take.
-    static var largestChange: Int {
-        let limit = limit.load(ordering: .relaxed)
-        return limit > .max / 2 ? .max : 2 * limit
-    }
+    /// Bytes that a transaction may change, in keys and values: they are kept until it commits.
+    static var largestChange: Int { changeLimit.load(ordering: .relaxed) }
 
     /// Bytes of one transaction's rows for a history of changes: they are there several times while it is written.
     static var largestHistory: Int {

@@ -74,7 +74,7 @@ extension RuntimeConfiguration {
         configuration.schema = [testSchema]
         configuration.bootstrap = bootstrap.map(\.description)
         configuration.loop = TestLoops.next()
-        configuration.cacheKiB = 4_096
+        configuration.store.cacheKiB = 4_096
         configuration.sync.minimumInterval = .milliseconds(100)
         configuration.sync.maximumInterval = .milliseconds(400)
         configuration.sync.settleTime = .milliseconds(50)

@@ -45,7 +45,7 @@ import Testing
     func tombstones() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.tombstoneRetention = .milliseconds(1)
+        configuration.store.tombstoneRetention = .milliseconds(1)
         configuration.maintenance.passInterval = .milliseconds(20)
         configuration.maintenance.vacuumInterval = .milliseconds(20)
         let runtime = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)

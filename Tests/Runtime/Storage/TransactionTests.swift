@@ -177,7 +177,7 @@ import Testing
     func shared() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.synchronous = .full
+        configuration.store.synchronous = .full
         configuration.recording = RecordingConfiguration(directory: directory.path, build: "test")
         let runtime = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         // Row 1,000 is there already, so that client 40 cannot insert it.

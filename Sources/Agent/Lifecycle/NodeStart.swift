@@ -1,0 +1,115 @@
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import PatinaRuntime
+import PatinaServices
+import PatinaStore
+
+/// Starts the real node, and says what is wrong in terms of the configuration.
+let startRuntime: Agent.NodeStarter = { configuration, logger in
+    let memory = MemoryBudget(configuration)
+    logger.info(
+        "memory is divided",
+        metadata: [
+            "available": "\(memory.available.bytes >> 20) MiB", "by": "\(memory.available.source)",
+            "db.cache_size_kib": "-\(memory.cacheKiB)", "perf.memory_mb": "\(memory.requestBytes >> 20)",
+            "followed_results": "\(memory.resultBytes >> 20) MiB",
+        ])
+    if let warning = memory.warning { logger.warning("\(warning)") }
+    QueryMemory.bound(to: memory.queryBytes, largestChange: memory.changeBytes)
+    TemporaryFiles.bound(to: configuration.temporaryBytes)
+    var runtime = RuntimeConfiguration(
+        location: .file(configuration.database.path),
+        quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))
+    runtime.store = configuration.database.store
+    runtime.store.builtInTables = ServiceTables.files
+    runtime.longestTransaction = configuration.database.longestTransaction
+    runtime.subscriptionsPath = configuration.database.subscriptionsPath
+    runtime.maintenance.logWarningBytes = 4 * runtime.store.logBytes
+    runtime.apply(memory)
+    // Each takes two descriptors, and one for each sort.
+    runtime.readers = max(4, min(runtime.readers, (OpenFiles.spared - 32) / 3))
+    runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
+    runtime.schema = try SchemaFiles.load(configuration.database.schemaPaths) { logger.warning("\($0)") }
+    runtime.quic.idleTimeout = configuration.gossip.idleTimeout
+    runtime.quic.maximumMTU = configuration.gossip.maximumMTU
+    runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload
+    runtime.advertised = configuration.gossip.external
+    runtime.bootstrap = configuration.gossip.bootstrap
+    runtime.cluster = configuration.gossip.network
+    runtime.attributes = MemberAttributes(host: configuration.gossip.hostName ?? Environment.hostName, region: configuration.gossip.region)
+    runtime.recording = configuration.recording.map(RecordingConfiguration.init)
+    if let file = configuration.protocolSettingsFile { try runtime.apply(ProtocolSettings(file: file)) }
+    if let file = configuration.clockOffsetFile { runtime.store.wallClock = try OffsetClock(file: file).wallClock }
+    do {
+        let spare = SpareRoom(database: configuration.database.path)
+        return RuntimeBackend(
+            try await spare.start(logger) { [runtime] in try await NodeRuntime.start(runtime, logger: logger) },
+            databasePath: configuration.database.path)
+    } catch let error as StoreError {
+        switch error {
+        case .schema, .refusedSchema: throw AgentError.schema(reason: error.description)
+        case .sqlite, .corrupt, .notReadOnly, .statementRefused, .parameter, .tooLarge, .interrupted, .busy, .closed:
+            throw AgentError.database(path: configuration.database.path, reason: error.description)
+        }
+    } catch let error as QUICError {
+        switch error {
+        case .bind(let address, let reason):
+            throw AgentError.cannotListen(key: "gossip.bind_addr", address: "\(address)", reason: reason)
+        case .file: throw AgentError.configuration(key: "gossip.tls", reason: error.description)
+        case .configuration, .library: throw AgentError.configuration(key: "gossip", reason: error.description)
+        }
+    } catch let error as RuntimeError {
+        switch error {
+        case .bootstrap: throw AgentError.configuration(key: "gossip.bootstrap", reason: error.description)
+        case .configuration: throw AgentError.configuration(key: "configuration", reason: error.description)
+        case .recording: throw AgentError.configuration(key: "--record", reason: error.description)
+        }
+    }
+}
+
+extension RuntimeConfiguration {
+    fileprivate mutating func apply(_ settings: ProtocolSettings) {
+        membership = settings.membership
+        broadcast = settings.broadcast
+        sync = settings.sync
+        limits = settings.limits
+    }
+}
+
+extension ProtocolSettings {
+    /// - Throws: `AgentError` when the file cannot be read, or holds something else.
+    fileprivate init(file: String) throws(AgentError) {
+        guard let bytes = try? Files.read(file) else {
+            throw .configuration(key: "--protocol-settings-file", reason: "\(file) cannot be read")
+        }
+        do {
+            try self.init(bytes: bytes)
+        } catch {
+            throw .configuration(key: "--protocol-settings-file", reason: "\(file): \(error)")
+        }
+    }
+}
+
+extension RecordingConfiguration {
+    fileprivate init(_ recording: AgentConfiguration.Recording) {
+        self.init(directory: recording.directory, build: recording.build)
+        if let limitBytes = recording.limitBytes { self.limitBytes = limitBytes }
+        if recording.keepsDigestsOnly { detail = .digest }
+    }
+}
+
+extension QUICSecurity {
+    init(_ security: AgentConfiguration.Security) {
+        switch security {
+        case .plaintext:
+            self = .plaintext
+        case .server(let pair, let authority):
+            self = .serverTLS(certificate: pair.certificate, key: pair.key, authority: authority)
+        case .mutual(let server, let authority, let client):
+            self = .mutualTLS(
+                certificate: server.certificate, key: server.key, authority: authority,
+                client: QUICKeyPair(certificate: client.certificate, key: client.key))
+        }
+    }
+}

@@ -160,6 +160,24 @@ import Testing
         }
     }
 
+    @Test("audit: what stands for a cell that was left out does not pass for the cell")
+    func standIn() throws {
+        let schema = Self.schemas[0]
+        let harness = StoreHarness("audit-stand-in")
+        let (keeper, dropper) = (try harness.store(1, schema: schema), try harness.store(2, schema: schema))
+        defer { for store in [keeper, dropper] { store.close() } }
+        let insertion = try keeper.run("INSERT INTO t VALUES (1, 'first', 1)").chunks
+        let update = try keeper.run("UPDATE t SET name = 'second'").chunks
+        for (text, chunks) in [(schema.replacing(", name TEXT", with: ""), update), (schema, insertion)] {
+            _ = try dropper.applySchema([SchemaFile(path: "s", text: text)], allowDestructive: true)
+            try dropper.finishUpkeep()
+            dropper.take(chunks)
+        }
+        let key = PackedKey.encode([.integer(1)])
+        #expect(try row(dropper, key).cells.map(\.value).contains(.text("first")))
+        #expect(try doubts(dropper, about: row(keeper, key)) == [.dropped])
+    }
+
     @Test("audit: where deletions were forgotten since a row was written, nobody knows whether it was one of them")
     func forgotten() throws {
         let hour: Int64 = 3_600_000_000_000
@@ -195,5 +213,8 @@ import Testing
         let new = try row(stores[1], PackedKey.encode([.integer(3)]))
         #expect(try doubts(stores[0], about: new) == [])
         #expect(try repair(stores[0], new) == .repaired(nil))
+        // Nor does a row that was inserted anew take anything of its former life.
+        try stores[0].run("INSERT INTO t VALUES (1, 'again', 1)")
+        #expect(try repair(stores[0], old) == .unproven(.forgotten))
     }
 }

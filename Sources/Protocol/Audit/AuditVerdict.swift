@@ -24,8 +24,8 @@ extension Audit.Suspect {
     /// The row that is right.
     ///
     /// Versions are evidence: all who vote know those of the row. So nothing is taken away because others lack it. A row is gone where
-    /// somebody knows its deletion, or where nobody wrote it and few have it; a cell gives way to another one, never to none. Of whole rows
-    /// the one counts that most have, and in a tie that of whoever wrote what differs.
+    /// somebody knows its deletion, or where nobody wrote it and few have it; a cell gives way to another one, never to none or to one that
+    /// it has overwritten. Of whole rows the one counts that most have, and in a tie that of whoever wrote what differs.
     func verdict(own: ActorID) -> Verdict {
         let all = [(voter: own, row: row)] + votes
         guard all.contains(where: { $0.row.digest != row.digest }) else {
@@ -68,8 +68,11 @@ extension AuditedRow {
     /// Some version made the row what it is, or deleted it. Otherwise somebody wrote it past the store, or nothing is known of it.
     fileprivate var isWritten: Bool { causalLength > 0 && (!isThere || !marks.isEmpty) }
 
-    /// A cell that was written once stays until the row is deleted: who has none has lost it.
+    /// A cell stays until the row is deleted or a later one is written: who has none, or an earlier one, has lost it. Another number
+    /// under the same mark proves nothing: one of the two clocks is spoilt.
     fileprivate func lacksCell(of other: AuditedRow) -> Bool {
-        other.cells.contains { cell in !cells.contains { $0.column == cell.column } }
+        other.cells.contains { cell in
+            !cells.contains { $0.column == cell.column && ($0.columnVersion >= cell.columnVersion || $0.mark == cell.mark) }
+        }
     }
 }

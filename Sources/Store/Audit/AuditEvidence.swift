@@ -28,6 +28,7 @@ struct AuditEvidence {
         reach: Int64 = 0
     ) throws(StoreError) -> AuditDoubt? {
         if try isDropped(own, marks) { return .dropped }
+        if own.isThere { return try isOfFormerLife(marks, beside: own, times, reach) ? .forgotten : nil }
         guard own.causalLength == 0, !marks.isEmpty, causalLength ?? 0 < collected.length else { return nil }
         for mark in marks {
             guard let written = try time(of: mark, times), written - reach > collected.newest else { return .forgotten }
@@ -35,10 +36,25 @@ struct AuditEvidence {
         return nil
     }
 
+    /// Whether something was written long before the row here was inserted: the deletion between the two is forgotten, maybe
+    /// before this node was there.
+    private func isOfFormerLife(
+        _ marks: [AuditedRow.Mark], beside own: AuditedRow, _ times: [AuditedRow.Origin], _ reach: Int64
+    ) throws(StoreError) -> Bool {
+        guard !times.isEmpty, let sentinel = own.sentinel, let inserted = try time(of: sentinel, []) else { return false }
+        let known = own.marks
+        for mark in marks where !known.contains(mark) {
+            if let written = try time(of: mark, times), written < inserted - reach { return true }
+        }
+        return false
+    }
+
     /// A row that is not here went with its table; one that is here may lack what was in a column.
     private func isDropped(_ own: AuditedRow, _ marks: [AuditedRow.Mark]) throws(StoreError) -> Bool {
         guard hasThinVersions else { return false }
-        let known = own.marks
+        // A sentinel without a cell of its version may stand for a cell that was left out, and has the same mark as that has elsewhere.
+        let hasItsCells = own.cells.contains { $0.mark.actor == own.sentinel?.actor && $0.mark.version == own.sentinel?.version }
+        let known = own.causalLength == 1 && !hasItsCells ? own.cells.map(\.mark) : own.marks
         for mark in marks where !known.contains(mark) {
             guard let site = sites.ordinal(of: mark.actor) else { continue }
             let statement = try connection.statement(

@@ -46,6 +46,17 @@ import Testing
         #expect(outcome(row(1), row(1), row(1), wide) == wide)
     }
 
+    @Test("audit: a cell does not give way to one that it has overwritten, however many have that")
+    func overwritten() {
+        var later = row(2)
+        later.cells[0].columnVersion = 2
+        // Under the same mark it is a clock that was spoilt.
+        #expect(outcome(later, row(1), row(1), row(1)) == row(1))
+        later.cells[0].mark.version = 6
+        #expect(outcome(later, row(1), row(1), row(1)) == later)
+        #expect(outcome(row(1), row(1), row(1), later) == later)
+    }
+
     @Test("audit: who cannot know has no vote, and a row of which only such are left is kept")
     func doubts() {
         func verdict(_ here: AuditedRow, _ others: [AuditedRow], _ doubts: [AuditDoubt]) -> String {

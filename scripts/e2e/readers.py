@@ -1,6 +1,7 @@
 """Queries that fail, that take long, or that want too much: their clients are told so, and nobody else notices."""
 
 import contextlib
+import http.client
 import json
 import pathlib
 import re
@@ -136,6 +137,30 @@ def test_few_descriptors(workspace):
     for connection in held:
         connection.close()
     check_equal(agent.client().scalar("SELECT 42"), 42, "a new client")
+
+
+def test_idle_connections_give_way(workspace):
+    """A program that opens connections and forgets them locks nobody out, and costs a subscriber nothing."""
+    agent = Agent(workspace, "agent", schema=TABLES)
+    agent.prefix = ["prlimit", "--nofile=256:256"]
+    agent.start()
+    loop = Loop()
+    follower = Follower(loop, agent, "/v1/subscriptions", "SELECT id FROM docs")
+    loop.run(10, lambda: follower.count("eoq"))
+    held = [socket.create_connection(("127.0.0.1", agent.api_port), timeout=10) for _ in range(130)]
+    wait_until(lambda: "connections are turned away" in agent.log_text(), 10, "all descriptors are taken")
+
+    def is_served():
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            return agent.client().transact(["INSERT OR IGNORE INTO docs (id) VALUES (1)"]).status == 200
+        return False
+
+    # Before the minute after which connections that say nothing are closed anyway.
+    wait_until(is_served, 30, "a new client is served")
+    loop.run(10, lambda: follower.count("change"))
+    check(follower.count("change") == 1 and not follower.has_ended, f"the subscriber hears of it: {follower.events}")
+    for connection in held:
+        connection.close()
 
 
 def test_pages_of_a_long_log(workspace):

@@ -168,6 +168,9 @@ class Customer:
         self.marks = Follower(self.loop, agent, "/v1/subscriptions", "SELECT id, n FROM marks")
         self.loop.run(10, lambda: self.marks.count("eoq"))
         self.written, self.refused, self.slowest = 0, 0, {}
+        # It connects anew now and then, as health checks and scripts do.
+        self.connected = time.monotonic()
+        self.client.scalar("SELECT 1")
 
     def measure(self, what, seconds, action):
         began = time.monotonic()
@@ -178,6 +181,8 @@ class Customer:
         return result
 
     def visit(self):
+        if time.monotonic() - self.connected > 20:
+            self.client, self.connected = self.agent.client(timeout=60), time.monotonic()
         answer = self.measure("a query", 30, lambda: self.client.request("POST", "/v1/queries", json.dumps("SELECT count(*) FROM marks")))
         # Whoever is refused is told to come again.
         check(answer.status in (200, 503), f"a query: {answer.status} {answer.text[:300]}")

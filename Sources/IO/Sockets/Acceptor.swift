@@ -13,6 +13,9 @@ public final class Acceptor {
     /// How long accepting rests when descriptors or memory are short.
     private static let rest = Duration.milliseconds(100)
 
+    /// Asked when a connection finds no room: closes another one, and says whether it did.
+    public var makeRoom: () -> Bool = { false }
+
     private let loop: EventLoop
     private let descriptor: CInt
     private let connected: (CInt) -> Void
@@ -53,7 +56,8 @@ public final class Acceptor {
 
     private func accept() {
         for _ in 0..<Self.batch where watch != nil {
-            let connection = accept4(descriptor, nil, nil, CInt(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue))
+            var connection = accept4(descriptor, nil, nil, CInt(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue))
+            if connection >= ceiling, makeRoom() { connection = Self.lowered(connection) }
             if connection >= ceiling {
                 close(connection)
                 return wait(SystemError("accept", code: EMFILE))
@@ -73,6 +77,14 @@ public final class Acceptor {
             default: continue
             }
         }
+    }
+
+    /// The same connection under the lowest number that is free.
+    private static func lowered(_ connection: CInt) -> CInt {
+        let copy = fcntl(connection, F_DUPFD_CLOEXEC, 0)
+        guard copy >= 0 else { return connection }
+        close(connection)
+        return copy
     }
 
     /// Tells the next client at once, instead of letting it wait for nothing.

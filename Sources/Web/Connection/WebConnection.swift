@@ -93,6 +93,9 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
         }
     }
 
+    /// True when no request is under way, and nothing waits for the client.
+    var isIdle: Bool { lock.withLock { _ in outbox.output.isEmpty && session?.isIdle ?? true } }
+
     /// Begins to end the connection, without hurting a request that was sent.
     ///
     /// - Parameter isFinal: false to say so first, true a moment later.

@@ -35,6 +35,8 @@ protocol WebSession: AnyObject {
     var wantsRead: Bool { get }
     /// True when `next` is to be asked again, though nothing came.
     var hasMore: Bool { get }
+    /// True between requests: nothing would be lost with the connection.
+    var isIdle: Bool { get }
 
     func receive(_ bytes: UnsafeRawBufferPointer)
     /// The next whole request, to be answered under its number.

@@ -162,6 +162,8 @@ extension HTTP1Session {
         }
     }
 
+    var isIdle: Bool { if case .head = phase { pending.isEmpty } else { false } }
+
     func drain(isFinal: Bool) {
         isDraining = true
         guard case .head = phase, pending.isEmpty else { return }

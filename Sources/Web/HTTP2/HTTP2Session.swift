@@ -70,6 +70,8 @@ final class HTTP2Session: WebSession {
         if ending == nil, nghttp2_session_want_read(session) == 0, nghttp2_session_want_write(session) == 0 { ending = .linger }
     }
 
+    var isIdle: Bool { streams.isEmpty }
+
     func tick(_ elapsed: Duration) {
         guard let session, ending == nil else { return }
         idle = streams.isEmpty ? idle + elapsed : .zero

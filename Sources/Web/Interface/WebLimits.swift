@@ -23,6 +23,10 @@ public struct WebLimits: Hashable, Sendable {
     public var headTimeout: Duration = .seconds(60)
     /// A connection without a request is closed after this long.
     public var idleTimeout: Duration = .seconds(300)
+    /// Where there are no descriptors for a new connection, one gives way that has never said anything and is so old; or else one that has
+    /// had no request for `restingTime`.
+    public var muteTime: Duration = .seconds(2)
+    public var restingTime: Duration = .seconds(10)
     /// A request whose body stops coming for this long is given up.
     public var bodyTimeout: Duration = .seconds(60)
     /// How long a body may wait for its place in `bodiesBytes`; then it is refused with 503.

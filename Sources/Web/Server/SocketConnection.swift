@@ -36,8 +36,11 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
     private var state = State.closed
     /// The server is about to end.
     private var isDraining = false
+    private(set) var hasSpoken = false
     /// Time since the system was asked whether the client's host answers.
     private var sinceLook = Duration.zero
+    /// For how long nothing has come, and nothing was under way; as of the last tick.
+    private(set) var rest = Duration.zero
     /// In the list of the owner.
     var index = 0
 
@@ -87,8 +90,10 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
     func tick(_ elapsed: Duration, _ limits: WebLimits) {
         switch state {
         case .greeting(let connection, let time):
+            rest += elapsed
             if time + elapsed > limits.handshakeTimeout { close() } else { state = .greeting(connection, time + elapsed) }
         case .open(let connection):
+            rest = connection.isIdle ? rest + elapsed : .zero
             sinceLook += elapsed
             if sinceLook >= limits.lossTimeout / 4 {
                 sinceLook = .zero
@@ -139,7 +144,16 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
         owner.remove(self)
     }
 
+    /// Whether it is open and may give way to a new connection.
+    func isDispensable(_ limits: WebLimits) -> Bool {
+        switch state {
+        case .greeting, .open: rest >= (hasSpoken ? limits.restingTime : limits.muteTime)
+        case .lingering, .closed: false
+        }
+    }
+
     private func ready(_ readiness: Readiness) {
+        (rest, hasSpoken) = (.zero, true)
         if case .greeting(let connection, _) = state { return greet(connection) }
         guard let interest = watch?.interest else { return }
         if readiness.contains(.writable), interest.contains(.writable), case .open(let connection) = state {

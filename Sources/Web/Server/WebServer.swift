@@ -2,6 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import Synchronization
 
 /// Serves HTTP/1.1 and HTTP/2 on one socket of an event loop, plainly (HTTP/2 with prior knowledge) or over TLS. Once started it lives
 /// until it is shut down.
@@ -13,6 +14,9 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private static let notice = Duration.milliseconds(100)
     /// Running out of descriptors is logged once in this time.
     private static let troublePause = Duration.seconds(60)
+
+    /// Those that accept connections. Descriptors are the process's, so each may need the others to make room.
+    private static let serving = Mutex<[WebServer]>([])
 
     private let limits: WebLimits
     private let handler: any WebHandler
@@ -31,6 +35,8 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     /// Whether connections may come over loopback.
     private var reach = Reach.others
     private var sockets: [SocketConnection] = []
+    /// Those that may give way to new connections, the first to do so last; nil when nobody has looked since the last tick.
+    private var dispensable: [SocketConnection]?
     private var clock: Deadline?
     private var lastTick = Instant.zero
     private var lastTrouble: Instant?
@@ -104,6 +110,8 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             self.reach = reach
             do throws(SystemError) {
                 acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { [self] in troubled($0) })
+                acceptor?.makeRoom = { [loop] in Self.serving.withLock(\.self).contains { $0.loop === loop && $0.makeRoom() } }
+                Self.serving.withLock { $0.append(self) }
             } catch {
                 logger.error("cannot accept connections", metadata: ["address": place, "reason": error.reason])
                 Glibc.close(listener)
@@ -120,6 +128,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             isDraining = true
             acceptor?.stop()
             acceptor = nil
+            Self.serving.withLock { $0.removeAll { $0 === self } }
             for socket in sockets { socket.drain(isFinal: false) }
             loop.schedule(after: min(Self.notice, grace / 2)) { [self] in
                 for socket in sockets { socket.drain(isFinal: true) }
@@ -151,6 +160,24 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         }
     }
 
+    /// Closes the connection that is missed least: a program that opens many and forgets them must not lock out the others.
+    private func makeRoom() -> Bool {
+        // No tick would come to forget the list.
+        guard !sockets.isEmpty else { return false }
+        if dispensable == nil {
+            dispensable = sockets.filter { $0.isDispensable(limits) }
+                .sorted { ($0.hasSpoken ? 0 : 1, $0.rest) < ($1.hasSpoken ? 0 : 1, $1.rest) }
+        }
+        while let socket = dispensable?.popLast() {
+            guard socket.isDispensable(limits) else { continue }
+            socket.drain(isFinal: true)
+            socket.close()
+            troubled(SystemError("accept", code: EMFILE))
+            return true
+        }
+        return false
+    }
+
     private func handler(of descriptor: CInt) -> any WebHandler {
         switch reach {
         case .loopback: named
@@ -177,7 +204,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now
         logger.warning(
-            "connections are turned away: raise the limit on open files (ulimit -n)",
+            "connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
             metadata: ["address": place, "reason": error.reason])
     }
 
@@ -189,7 +216,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
                 limits.handshakeTimeout, limits.lossTimeout, limits.silence,
             ].min() ?? .seconds(1)
         clock = loop.schedule(after: min(.seconds(1), max(.milliseconds(10), shortest / 4))) { [self] in
-            clock = nil
+            (clock, dispensable) = (nil, nil)
             let now = Instant.now
             let elapsed = now - lastTick
             lastTick = now

@@ -16,17 +16,18 @@ struct CrossOrigin: Sendable {
         readers.contains("*") || origin.map { readers.contains($0) } == true || mayWrite(origin)
     }
 
-    private func isAllowed(_ origin: String?, _ route: APIHandler.Route?) -> Bool {
-        route == .transactions ? mayWrite(origin) : mayRead(origin)
+    private func isAllowed(_ origin: String?, _ route: Route?) -> Bool {
+        route?.nature == .writes ? mayWrite(origin) : mayRead(origin)
     }
 
     /// The answer to what a page may not send; nil for programs, for pages of the agent itself, and where it may.
-    func refusal(of head: RequestHead, _ route: APIHandler.Route?) -> Response? {
-        let beginsSomething = head.method == .get && route?.isHarmless == false
+    func refusal(of head: RequestHead, _ route: Route?) -> Response? {
+        let isHarmless = route?.nature ?? .harmless == .harmless
+        let beginsSomething = head.method == .get && !isHarmless
         guard let page = head.foreignPage ?? (beginsSomething ? head.embeddingPage : nil), !isAllowed(page.origin, route) else {
             return nil
         }
-        if !page.isCertain, route?.isHarmless ?? true || isOwn(page.origin) { return nil }
+        if !page.isCertain, isHarmless || isOwn(page.origin) { return nil }
         return Self.refusal(page.origin, route)
     }
 
@@ -35,9 +36,9 @@ struct CrossOrigin: Sendable {
         return hosts.contains { $0.lowercased() == origin[scheme.upperBound...].lowercased() }
     }
 
-    private static func refusal(_ origin: String?, _ route: APIHandler.Route?) -> Response {
+    private static func refusal(_ origin: String?, _ route: Route?) -> Response {
         let page = origin.map { "pages of \($0.prefix(255))" } ?? "pages of other sites"
-        if route == .transactions { return .text(403, "\(page) may not write here: api.writing_origins names those that may\n") }
+        if route?.nature == .writes { return .text(403, "\(page) may not write here: api.writing_origins names those that may\n") }
         // Browsers do not say whose a link or an image is, so no key would help.
         guard origin != nil else {
             return .text(403, "links and images of other sites may not use this agent: open the address itself, without a link\n")
@@ -55,11 +56,10 @@ struct CrossOrigin: Sendable {
     }
 
     /// The answer to a browser that asks whether it may send a request; nil for anything else.
-    func preflight(_ head: RequestHead) -> Response? {
+    func preflight(_ head: RequestHead, _ route: Route?) -> Response? {
         guard head.method == .options, head.value(of: "access-control-request-method") != nil else { return nil }
         let fields = fields(for: head)
         guard !fields.isEmpty else { return nil }
-        let route = APIHandler.Route(head)
         let origin = head.value(of: "origin")
         guard isAllowed(origin, route) else { return Self.refusal(origin, route) }
         return Response(

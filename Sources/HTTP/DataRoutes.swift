@@ -6,9 +6,8 @@ import PatinaWeb
 
 /// `POST /v1/transactions` and `POST /v1/queries`.
 extension APIHandler {
-    func answerTransaction(
-        _ request: Request, _ query: RequestQuery, _ exchange: Exchange, _ limit: ConcurrencyLimit, _ turn: Turns.Turn?
-    ) throws {
+    func answerTransaction(_ call: Route.Call) throws {
+        let (request, query, exchange, limit, turn) = (call.request, call.query, call.exchange, call.limit, call.turn)
         let timeout = try query.timeout()
         let wait = try DurableWait(query)
         // What was not UTF-8 has replacement characters by now: two such keys could be one.
@@ -33,7 +32,7 @@ extension APIHandler {
         guard !statements.isEmpty else { return exchange.respond(transactionFailure(400, "at least 1 statement is required")) }
         guard limit.enter() else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
-        let cancel = backend.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [turn, share] result in
+        let cancel = backend.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, turn, share] result in
             defer { withExtendedLifetime(turn) {} }
             limit.leave()
             // Before the answer: the client may send the next one at once.
@@ -50,9 +49,10 @@ extension APIHandler {
         exchange.onGone(cancel)
     }
 
-    func answerQuery(_ request: Request, _ query: RequestQuery, _ exchange: Exchange, _ limit: ConcurrencyLimit) throws {
+    func answerQuery(_ call: Route.Call) throws {
+        let (query, exchange, limit) = (call.query, call.exchange, call.limit)
         let timeout = try query.timeout()
-        let statement = try StatementDecoder.statement(request.body)
+        let statement = try StatementDecoder.statement(call.request.body)
         let versions = try query.seenVersions()
         guard limit.enter() else { return exchange.respond(.overloaded) }
         guard versions.isEmpty else {

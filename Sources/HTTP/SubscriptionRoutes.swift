@@ -7,29 +7,22 @@ import PatinaWeb
 
 /// `/v1/subscriptions`, `/v1/subscriptions/{id}` and `/v1/updates/{table}`.
 extension APIHandler {
-    func answerSubscription(_ request: Request, _ query: RequestQuery, _ exchange: Exchange) throws {
-        switch request.head.method {
-        case .post:
-            let statement = try StatementDecoder.statement(request.body)
-            try subscribe(.query(statement), query, exchange)
-        default: try answerBrowser(request.head, query, exchange)
-        }
+    func answerNewSubscription(_ call: Route.Call) throws { try subscribe(.query(try StatementDecoder.statement(call.request.body)), call) }
+
+    func answerKnownSubscription(_ call: Route.Call) throws {
+        guard let id = SubscriptionID(call.name) else { throw RequestQuery.Malformed(name: "id", value: call.name, expected: "a UUID") }
+        try subscribe(.id(id), call)
     }
 
-    func answerSubscription(_ id: String, _ query: RequestQuery, _ exchange: Exchange) throws {
-        guard let id = SubscriptionID(id) else { throw RequestQuery.Malformed(name: "id", value: id, expected: "a UUID") }
-        try subscribe(.id(id), query, exchange)
-    }
-
-    private func subscribe(_ target: SubscriptionRequest.Target, _ query: RequestQuery, _ exchange: Exchange) throws {
+    private func subscribe(_ target: SubscriptionRequest.Target, _ call: Route.Call) throws {
+        let query = call.query
         let request = SubscriptionRequest(target, from: try query.unsigned("from"), skipsRows: try query.boolean("skip_rows") ?? false)
-        subscribe(request, exchange, as: .lines)
+        subscribe(request, call, as: .lines)
     }
 
-    private func subscribe(
-        _ request: SubscriptionRequest, _ exchange: Exchange, as form: OnceEncoded.Form, comesBack: Bool = false
-    ) {
-        guard let place = subscriptions.place() else {
+    private func subscribe(_ request: SubscriptionRequest, _ call: Route.Call, as form: OnceEncoded.Form, comesBack: Bool = false) {
+        let exchange = call.exchange
+        guard let place = call.limit.place() else {
             return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once") : .overloaded)
         }
         let answer = SubscriptionAnswer(to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack)
@@ -38,8 +31,9 @@ extension APIHandler {
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
     /// itself with the last id that it has seen. It cannot be told to begin anew, so that happens here.
-    private func answerBrowser(_ head: RequestHead, _ query: RequestQuery, _ exchange: Exchange) throws {
-        guard let sql = query.text("query") else { return exchange.respond(.allowing(APIHandler.Route.Methods.both.list)) }
+    func answerBrowser(_ call: Route.Call) throws {
+        let (head, query) = (call.request.head, call.query)
+        guard let sql = query.text("query") else { return call.exchange.respond(.allowing(Route.allMethods)) }
         let statement: Statement
         if let parameters = query.text("params") {
             var body = JSONWriter()
@@ -63,14 +57,15 @@ extension APIHandler {
             request = SubscriptionRequest(.id(id), from: change, otherwise: statement)
         }
         let isEventSource = head.value(of: "accept")?.lowercased().contains("text/event-stream") ?? false
-        subscribe(request, exchange, as: .serverSentEvents, comesBack: isEventSource)
+        subscribe(request, call, as: .serverSentEvents, comesBack: isEventSource)
     }
 
     /// `GET /v1/changes[?after=id][&tables=a,b]`
-    func answerChanges(_ query: RequestQuery, _ exchange: Exchange) throws {
+    func answerChanges(_ call: Route.Call) throws {
+        let (query, exchange) = (call.query, call.exchange)
         let last = try query.unsigned("after")
         let tables = Set((query.text("tables") ?? "").split(separator: ",").map(String.init))
-        guard let place = updates.place() else { return exchange.respond(.overloaded) }
+        guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
         let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place)
         Task {
             do throws(StoreError) {
@@ -84,8 +79,8 @@ extension APIHandler {
         }
     }
 
-    func answerUpdates(of table: String, _ exchange: Exchange) {
-        guard let place = updates.place() else { return exchange.respond(.overloaded) }
-        exchange.onGone(backend.follow(table, into: UpdatesAnswer(to: exchange, place: place)))
+    func answerUpdates(_ call: Route.Call) {
+        guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
+        call.exchange.onGone(backend.follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place)))
     }
 }

@@ -29,7 +29,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     private weak var delegate: (any QUICEndpointDelegate)?
 
     var peers: [Address: QUICPeer] = [:]
-    var routes: [ConnectionID: Route] = [:]
+    var routes: [ConnectionID: PacketRoute] = [:]
     var sessions: [SessionID: QUICSession] = [:]
     /// Bytes that wait for any peer, or for its acknowledgement.
     var queuedBytes = 0

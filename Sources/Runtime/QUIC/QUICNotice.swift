@@ -29,7 +29,7 @@ enum ConnectionEnd {
 }
 
 /// Where packets of a connection ID go.
-enum Route {
+enum PacketRoute {
     case open(QUICConnection)
     case closed(ClosedConnection)
 }

@@ -1,0 +1,31 @@
+// Goal: what is declared of the routes is what programs and people are told.
+
+import Foundation
+import Testing
+
+@testable import PatinaHTTP
+
+@Suite struct RouteTableTests {
+    @Test("routes: the documentation has their table")
+    func table() throws {
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
+        let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(Route.table)
+        #expect(isThere, "write this:\n\(Route.table)")
+    }
+
+    @Test("routes: the description is JSON, has each operation, and refers to nothing that it lacks")
+    func description() throws {
+        let bytes = OpenAPI.document(of: Route.all)
+        let document = try #require(try JSONSerialization.jsonObject(with: Data(bytes)) as? [String: Any])
+        let paths = try #require(document["paths"] as? [String: [String: Any]])
+        let declared = Route.all.map { ("\($0.path)", Set($0.operations.map(\.method))) }
+        #expect(paths.mapValues { Set($0.keys) } == Dictionary(uniqueKeysWithValues: declared))
+        let components = try #require(document["components"] as? [String: [String: Any]])
+        let references = String(decoding: bytes, as: UTF8.self).components(separatedBy: "#/components/").dropFirst()
+        #expect(references.count > declared.count)
+        for reference in references {
+            let names = reference.prefix { $0 != "\"" }.components(separatedBy: "/")
+            #expect(components[names[0]]?[names[1]] != nil, "\(names)")
+        }
+    }
+}

@@ -9,14 +9,13 @@ import PatinaStore
 public struct Agent: Sendable {
     /// Where an agent listens; ports that were 0 in the configuration are the ones that the system chose.
     public struct Addresses: Hashable, Sendable {
-        public var api: [Address]
+        public var api: [Address] = []
         /// The Unix socket of the HTTP API, if there is one.
         public var apiSocket: String?
         public var gossip: Address
         public var adminSocket: String
-        /// Where Consul's API and DNS are offered, if they are.
-        public var consul: Address?
-        public var dns: Address?
+        /// Those of the other doors that are open, by their names in the log: `consul`, `dns`.
+        public var others: [String: Address] = [:]
     }
 
     /// Starts the node. Throws `StoreError`, `AgentError`, or what the node says.
@@ -132,7 +131,7 @@ public struct Agent: Sendable {
             templates = try AgentTemplates.start(configuration, doors.addresses, log.logger(label: "patina.templates"))
         } catch {
             ending()
-            await doors.close(ending: node)
+            await doors.close()
             throw error
         }
         doors.configuration.afterwards { templates.lookAgain() }
@@ -151,7 +150,7 @@ public struct Agent: Sendable {
             notifier.send("STATUS=the database failed: \(failure)")
         }
         if failure != .identityTaken { notifier.send("STOPPING=1") }
-        await doors.close(ending: node)
+        await doors.close()
         if let failure { throw AgentError.storageFailed(path: configuration.database.path, reason: failure.description) }
     }
 
@@ -160,8 +159,7 @@ public struct Agent: Sendable {
         var metadata: Logger.Metadata = [
             "actor": "\(actor)", "api": "\(api.joined(separator: ","))", "gossip": "\(addresses.gossip)", "admin": addresses.adminSocket,
         ]
-        metadata["consul"] = addresses.consul?.description
-        metadata["dns"] = addresses.dns?.description
+        metadata.merge(addresses.others.mapValues(\.description)) { own, _ in own }
         logger.notice("agent ready", metadata: metadata)
         onReady(addresses)
         notifier.send("READY=1\nSTATUS=serving on \(api.joined(separator: ", "))")

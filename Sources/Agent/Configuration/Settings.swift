@@ -94,7 +94,9 @@ public enum Settings {
             "3600 or more, the same on all nodes: deletions are forgotten when they are so old. No node may then be cut off for more than "
                 + "half of it ([tombstones.md](tombstones.md)). Without it they are remembered for ever"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) { new.database.store.tombstoneRetention = .seconds(seconds) }
+            if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) {
+                new.database.store.tombstoneRetention = .seconds(seconds)
+            }
         },
     ]
 

@@ -1,6 +1,5 @@
 import Glibc
 import PatinaAccess
-import PatinaHTTP
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -8,8 +7,11 @@ import PatinaRuntime
 import PatinaServices
 import PatinaWeb
 
-/// Everything through which users reach a node, opened in one order and closed in the other.
+/// Everything through which users reach a node, opened one after the other and closed together.
 struct AgentDoors: Sendable {
+    /// In the order in which they are opened. The admin socket is none of them: it is there before, and stays longer.
+    private static let kinds: [any Door.Type] = [HTTPDoor.self, ConsulDoor.self, DNSDoor.self]
+
     /// How long each step of closing may take.
     enum Patience {
         /// Requests under way, before the node ends what they wait for.
@@ -25,11 +27,9 @@ struct AgentDoors: Sendable {
     let addresses: Agent.Addresses
     let configuration: ConfigurationReload
     private let socket: AdminSocket
-    private let servers: [HTTPServer]
-    private let services: ServiceDoors
-    private let registry: ServiceRegistry
-    /// Serves the connections of the HTTP API, and none of the node's.
-    private let loop: EventLoop
+    private let house: House
+    private let doors: [any Door]
+    private let services: Task<Void, Never>
     private let certificates: CertificateKeeper
 
     /// - Throws: `AgentError` that names what cannot be listened on, or read; nothing is left open then.
@@ -52,9 +52,6 @@ struct AgentDoors: Sendable {
             cluster: configuration.gossip.cluster, member: configuration.gossip.member, certificates: certificates,
             configuration: reload, logger: log.logger(label: "patina.admin"))
         try socket.start()
-        var servers: [HTTPServer] = []
-        var addresses: [Address] = []
-        let services: ServiceDoors
         let loop: EventLoop
         do {
             loop = try EventLoop.start(named: "patina-http")
@@ -62,56 +59,28 @@ struct AgentDoors: Sendable {
             await socket.stop(atMost: Patience.commands)
             throw error
         }
-        let memory = MemoryBudget(configuration)
-        func makeServer(_ identity: ServerIdentity?) -> HTTPServer {
-            if let first = servers.first { return HTTPServer(beside: first, identity: identity) }
-            var settings = HTTPServer.Configuration()
-            settings.identity = identity
-            settings.endpointName = configuration.api.endpointName
-            settings.bearerToken = configuration.api.bearerToken
-            settings.allowedOrigins = configuration.api.allowedOrigins
-            settings.writingOrigins = configuration.api.writingOrigins ?? []
-            settings.allowedHosts = configuration.api.allowedHosts
-            settings.hostNames = configuration.gossip.ownNames
-            settings.limits.bodyBytes = configuration.api.maximumBodyBytes
-            settings.limits.web.bodiesBytes = memory.bodiesBytes
-            settings.limits.web.queuedBytes = memory.answerBytes
-            settings.problems = { certificates.problems(at: time(nil)) + registry.problems.withLock { $0 } }
-            return HTTPServer(settings, backend: node, loop: loop, logger: log.logger(label: "patina.http"))
-        }
+        let house = House(
+            node: node, configuration: configuration, log: log, loop: loop, identity: identity, registry: registry,
+            catalogue: ServiceCatalogue(now: unixMilliseconds()),
+            problems: { certificates.problems(at: time(nil)) + registry.problems.withLock { $0 } })
+        var doors: [any Door] = []
         do throws(AgentError) {
-            for bind in configuration.api.bind {
-                let server = makeServer(identity)
-                do throws(SystemError) { addresses.append(try server.start(on: bind)) } catch {
-                    throw AgentError.cannotListen(key: "api.bind_addr", address: "\(bind)", reason: error.reason)
-                }
-                servers.append(server)
+            for kind in kinds {
+                if let door = try await kind.open(house) { doors.append(door) }
             }
-            if let path = configuration.api.socketPath {
-                let listener = try SocketFile(key: "api.uds_path", path: path, mode: 0o660).listen()
-                let server = makeServer(nil)
-                server.serve(listener, at: path)
-                servers.append(server)
-            }
-            services = try await ServiceDoors.open(node, registry, configuration, on: loop, log)
         } catch {
-            for server in servers { await server.shutdown(grace: .zero) }
+            for door in doors.reversed() { await door.close(grace: .zero) }
             await loop.stop()
             await socket.stop(atMost: Patience.commands)
             throw error
         }
-        if !configuration.api.allowedOrigins.isEmpty, configuration.api.writingOrigins == nil {
-            log.logger(label: "patina.http").notice(
-                "pages of api.allowed_origins may read, and write nothing: those that write belong into api.writing_origins (none: [])"
-            )
-        }
+        let services = await ServiceUpkeep.start(house)
         certificates.start()
         Task { await registry.start() }
+        var addresses = Agent.Addresses(gossip: node.gossipAddress, adminSocket: socket.path)
+        for door in doors { door.enter(into: &addresses) }
         return AgentDoors(
-            addresses: .init(
-                api: addresses, apiSocket: configuration.api.socketPath, gossip: node.gossipAddress, adminSocket: socket.path,
-                consul: services.consulAddress, dns: services.dnsAddress),
-            configuration: reload, socket: socket, servers: servers, services: services, registry: registry, loop: loop,
+            addresses: addresses, configuration: reload, socket: socket, house: house, doors: doors, services: services,
             certificates: certificates)
     }
 
@@ -140,23 +109,21 @@ struct AgentDoors: Sendable {
 
     /// Accepts nothing more, and ends the node while requests that wait for it still get their answers: a transaction is committed and
     /// its client told so, or it is taken back and refused.
-    func close(ending node: any AgentNode) async {
+    func close() async {
         certificates.stop()
-        await registry.stop()
-        // Before its listener ends, so that another agent that takes the path keeps its file.
-        if let path = addresses.apiSocket { unlink(path) }
+        await house.registry.stop()
+        services.cancel()
         let answered = OneShot<Void>()
-        Task { [servers, services, loop] in
+        Task { [doors, loop = house.loop] in
             await withDiscardingTaskGroup { group in
-                group.addTask { await services.close(grace: Patience.readers) }
-                for server in servers { group.addTask { await server.shutdown(grace: Patience.answers) } }
+                for door in doors { group.addTask { await door.close(grace: Patience.answers) } }
             }
             answered.complete(())
             await loop.stop()
         }
         _ = await answered.wait(atMost: Patience.requests)
         await socket.stop(atMost: Patience.commands)
-        await node.shutdown()
+        await house.node.shutdown()
         // Connections that are still open then end with the process, or with the grace of their server.
         _ = await answered.wait(atMost: Patience.readers)
     }

@@ -1,0 +1,43 @@
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import PatinaServices
+import PatinaWeb
+
+/// A way in for users. A new one is a type of this kind and its name in `AgentDoors.kinds`; `DNSDoor` is the shortest.
+protocol Door: Sendable {
+    /// Nil where the configuration keeps it shut.
+    ///
+    /// - Throws: what cannot be listened on, by its key; nothing is left open then.
+    static func open(_ house: House) async throws(AgentError) -> Self?
+
+    /// Says where it listens.
+    func enter(into addresses: inout Agent.Addresses)
+
+    /// Accepts nothing more, and returns when all requests have their answers.
+    ///
+    /// - Parameter grace: for requests under way, at most.
+    func close(grace: Duration) async
+}
+
+/// What doors lead to, and what they have in common.
+struct House: Sendable {
+    let node: any AgentNode
+    let configuration: AgentConfiguration
+    let log: AgentLog
+    /// Serves connections of HTTP, and none of the node's.
+    let loop: EventLoop
+    /// What clients are shown over TLS; nil: they speak plainly.
+    let identity: ServerIdentity?
+    /// The services of this host, and those of all.
+    let registry: ServiceRegistry
+    let catalogue: ServiceCatalogue
+    /// What an operator should look at besides what the node knows.
+    let problems: @Sendable () -> [String]
+}
+
+extension AgentError {
+    static func cannotListen(on address: Address, key: String, _ error: SystemError) -> AgentError {
+        .cannotListen(key: key, address: "\(address)", reason: error.reason)
+    }
+}

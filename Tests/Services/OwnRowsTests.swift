@@ -270,6 +270,24 @@ import Testing
         }
     }
 
+    @Test("own rows: maintenance goes on under a new name while it is not yet known who has the old one, and ends when it is ended")
+    func maintenanceAtOnce() async throws {
+        try await withDefinitions { path in
+            let first = try RegisteredHost(path: path, host: "old")
+            await first.registry.open()
+            try await first.register(Self.web)
+            try await first.registry.setMaintenance(of: "web", true, reason: "disk")
+            let second = try RegisteredHost(path: path, host: "new", tables: first.tables, rounds: .init(now: { .zero }))
+            await second.registry.open()
+            let query = "SELECT node FROM consul_checks WHERE id = '_service_maintenance:web' ORDER BY node"
+            await second.registry.lookAtNames()
+            #expect(try first.tables.texts(query) == [["new"], ["old"]])
+            try await second.registry.setMaintenance(of: "web", false, reason: "")
+            await second.registry.lookAtNames()
+            #expect(try first.tables.texts(query) == [["old"]])
+        }
+    }
+
     @Test("own rows: services whose definitions cannot be read are not taken back")
     func unreadable() async throws {
         try await withDefinitions { path in

@@ -27,10 +27,15 @@ extension ServiceRegistry {
         do {
             for name in journal.hosts where name != rows.host {
                 let members = try await members(called: name)
+                // At once, because the services are found under the new name already; and once, because an operator may end it.
+                if members.isTaken != true, !carriedNames.contains(name) {
+                    try await write([maintenance(from: name)])
+                    carriedNames.insert(name)
+                }
                 guard let isTaken = members.isTaken else { continue }
                 // Whoever has it now looks after its rows.
                 if !isTaken {
-                    try await write([maintenance(from: name)] + deletions(under: name, "source = 'patina'"))
+                    try await write(deletions(under: name, "source = 'patina'"))
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
                     logger.notice("services are found under the new name of this host alone", metadata: ["former": name, "new": rows.host])
                 }

@@ -46,7 +46,8 @@ struct ConfigurationTests {
     @Test(
         "reload: a change is named by the section that it stands in",
         arguments: [
-            ("", []), ("external_addr = '127.0.0.2:4001'", []), ("region = 'ams'", ["[gossip]"]), ("[perf]\nsql_tx_timeout = 5", ["[perf]"]),
+            ("", []), ("external_addr = '127.0.0.2:4001'", []), ("region = 'ams'", ["[gossip]"]),
+            ("[perf]\nsql_tx_timeout = 5", ["[perf]"]),
             ("[api.dns]\naddr = '127.0.0.1:8600'\n[consul]\ndatacenter = 'ams'", ["[api.dns]", "[consul]"]),
             ("[[template]]\nsource = 'a'\ndestination = 'b'", ["[[template]]"]),
         ] as [(String, [String])])

@@ -22,16 +22,32 @@ public enum Effect: Hashable, Sendable {
 /// A buffer for effects that is reused from event to event, so that the hot path does not allocate.
 public struct Effects: Sendable {
     public private(set) var items: [Effect] = []
+    /// To be dealt with behind the effects.
+    package private(set) var news: [News] = []
 
     public init() {}
 
     public var isEmpty: Bool { items.isEmpty }
     public mutating func append(_ effect: Effect) { items.append(effect) }
 
+    mutating func append(news item: News) { news.append(item) }
+
     /// Hands the effects over in order and empties the buffer, keeping its memory.
     public mutating func drain(_ body: (Effect) throws -> Void) rethrows {
-        defer { items.removeAll(keepingCapacity: true) }
+        defer {
+            items.removeAll(keepingCapacity: true)
+            if !news.isEmpty { news.removeAll(keepingCapacity: true) }
+        }
         for effect in items { try body(effect) }
+    }
+
+    /// As above, and then the news.
+    package mutating func drain(_ body: (Effect) -> Void, thenNews hear: (News) -> Void) {
+        for effect in items { body(effect) }
+        items.removeAll(keepingCapacity: true)
+        guard !news.isEmpty else { return }
+        for item in news { hear(item) }
+        news.removeAll(keepingCapacity: true)
     }
 }
 

@@ -9,6 +9,7 @@
 /// 5. Sync may ask on, now that the queue has been told of everything. Its outputs again.
 /// 6. The store is given the next batch, if its hands are free.
 /// 7. Peers that asked for versions hear of those that have come; queries are shown what has become of members.
+/// 8. The engine is told what else is new (`News`), so that it need not look.
 ///
 /// No machine calls another; what one wants of another passes through here, as a value.
 public struct Node: ~Copyable {
@@ -33,6 +34,7 @@ public struct Node: ~Copyable {
     var operations = StoreOperations()
     var memberList: MemberList
     var confirmations: Confirmations
+    var desk = Newsdesk()
     /// Who answers at the address that this node tells others, as a peer says. Of interest while nobody is heard.
     public internal(set) var addressHolder: ActorID?
     /// Who sent something of another cluster last.
@@ -121,6 +123,7 @@ public struct Node: ~Copyable {
         confirmations.answer(from: ledger, into: &effects)
         if let changes = membership.takeChanges(now: now) { effects.append(.showMembers(changes)) }
         if configuration.chaos.isOn { reportChaos(into: &effects) }
+        tellNews(into: &effects)
     }
 
     private mutating func move(to address: Address, now: Instant) {

@@ -26,15 +26,7 @@ extension NodeDriver: QUICEndpointDelegate {
     func peerLost(_ address: Address) { deliver(.peerLost(address)) }
 
     private func hear(_ event: Event) {
-        presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
+        watch?.presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
         deliver(event)
-    }
-}
-
-extension NodeDriver {
-    /// A member's changes come in. Who objected to a suspicion by way of others may never answer this node itself.
-    func hearAgain(_ actor: ActorID, at now: Instant) {
-        guard presence.isAway(actor), members.contains(where: { $0.record.actor == actor && $0.state == .alive }) else { return }
-        presence.came(actor, at: now)
     }
 }

@@ -1,28 +1,7 @@
+import PatinaIO
 import PatinaProtocol
 
 extension NodeDriver.Running {
-    /// Why nobody answers, as far as this node can know.
-    var loneliness: String {
-        if let holder = node.addressHolder {
-            return "this node tells the address of \(holder), so nobody reaches it: give each its own gossip.external_addr"
-        }
-        if let stranger = node.stranger {
-            return "no other member answers, but a node of another cluster does, at \(stranger): "
-                + "its gossip.cluster_id or gossip.member_id is not that of this node"
-        }
-        return "no other member answers, although gossip.bootstrap, or the last run, knows some: "
-            + "what is written here stays here until one does"
-    }
-
-    /// What this node does not take for want of a table or column; nil when nothing waits.
-    var unfitting: String? {
-        let count = writer.waitingVersions
-        guard count > 0 else { return nil }
-        let reason = writer.waitingReason.map { " (\($0))" } ?? ""
-        return "\(count) transactions of other nodes wait for a table or column that this node does not have\(reason): "
-            + "give it the schema files of the others, and run `patina reload`"
-    }
-
     func status(lag99: Duration?, counters: NodeCounters) -> RuntimeStatus {
         let members = node.members
         let ledger = node.ledger
@@ -45,29 +24,40 @@ extension NodeDriver.Running {
     }
 }
 
+/// What a driver is asked about its node.
 extension NodeDriver {
-    /// What an operator should look at.
-    var problems: [String] {
-        var problems = addresses.unreachable(members, own: actor, isAlone: isAlone).map { actor, holder in
-            "the member \(actor) tells the address of \(holder), so nobody reaches it: give each its own gossip.external_addr"
-        }
-        problems += families.problems(members)
-        lookAtCertificates()
-        problems += certificates.problems
-        if isAlone, expectsOthers, let loneliness { problems.append(loneliness) }
-        if !twins.isEmpty {
-            problems.append("another process had this node's identity: its machine or database was copied, and the log says more")
-        }
-        if let failing = writes.problem { problems.append(failing) }
-        if let unfitting = running?.unfitting { problems.append(unfitting) }
-        if let differing = running?.node.auditStatus.openText { problems.append(differing) }
-        return problems + storeProblems + keptFiles.filter(\.isThere).map(\.description)
+    var members: [Member] {
+        loop.preconditionCurrent()
+        return running?.node.members ?? []
     }
 
-    var expectsOthers: Bool { !configuration.bootstrap.isEmpty || hadMembers }
+    /// Nil when the driver does not run.
+    var actor: ActorID? { running?.node.configuration.actor }
 
-    var loneliness: String? {
-        guard let words = running?.loneliness else { return nil }
-        return keeper?.doubt.map { "\(words); \($0)" } ?? words
+    /// True while no other member is present.
+    var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
+
+    /// Whether this node has had everything that its peers knew when it started, or there was nobody to have it from.
+    var hasCaughtUp: Bool {
+        loop.preconditionCurrent()
+        return watch?.isReady(isAlone: isAlone, now: .now) ?? false
+    }
+
+    var sight: NodeSight {
+        NodeSight(
+            members: members, isAlone: isAlone, expectsOthers: expectsOthers, addressHolder: running?.node.addressHolder,
+            stranger: running?.node.stranger, addressDoubt: keeper?.doubt, waitingVersions: running?.writer.waitingVersions ?? 0,
+            waitingReason: running?.writer.waitingReason, audit: running?.node.auditStatus ?? AuditStatus())
+    }
+
+    /// Nil when the driver does not run.
+    func status() -> RuntimeStatus? {
+        let isReady = hasCaughtUp
+        lookAtCertificates()
+        guard let watch else { return nil }
+        var status = running?.status(lag99: watch.lag99(now: .now), counters: watch.counters)
+        status?.hasCaughtUp = isReady && watch.company == .caughtUp
+        status?.problems = watch.problems(sight)
+        return status
     }
 }

@@ -5,7 +5,8 @@ import PatinaStore
 import Synchronization
 
 /// Drives one `Node` for real: turns what happens into events, and effects into calls of the transport, the storage threads
-/// and the clock. Everything is on one event loop, so nothing is locked and events have one order.
+/// and the clock. Everything is on one event loop, so nothing is locked and events have one order. What operators are told is the
+/// business of a `NodeWatch`.
 ///
 /// Unchecked because the compiler does not know event loops: every method but `init` checks that it runs on `loop`, and
 /// nothing is touched elsewhere.
@@ -45,6 +46,8 @@ final class NodeDriver: @unchecked Sendable {
     private let logger: Logger
     /// Nil before `start` and after `stop`: what happens then is nobody's business.
     var running: Running?
+    /// Nil when `running` is.
+    var watch: NodeWatch?
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
     /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
@@ -52,34 +55,13 @@ final class NodeDriver: @unchecked Sendable {
     private var isHandling = false
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
-    private var counters = NodeCounters()
-    private var lag = LagWindow()
-    var presence = Presence()
-    private var refusals = CauseLog()
-    private var failures = CauseLog()
-    private(set) var writes = WriteFailures()
-    private(set) var keptFiles: [KeptFile] = []
-    private(set) var storeProblems: [String] = []
     private var waits = VersionWaits()
-    /// When those processes on copies of this database were started that this one has parted from; more are not looked at.
-    private(set) var twins: Set<UInt64> = []
-    private static let twinsMaximum = 64
-    private(set) var addresses = SharedAddresses()
-    private var auditLog = AuditLog()
-    private var strangers = StrangerLog()
-    private(set) var families = ForeignFamilies()
     private(set) var keeper: AddressKeeper?
-    private(set) var certificates = OwnCertificates()
-    /// Nil once the node counts as caught up.
-    private var startedAt: Instant?
-    /// It has had what others know, or expects nobody. Who finds nobody goes on without.
-    private var hasMetOthers = false
-    /// The node knew others when it ended last.
-    private(set) var hadMembers = false
+    /// The configuration names others, or the node knew some when it ended last.
+    private(set) var expectsOthers = false
     /// Others are written down, to be found again after a crash.
     private var knowsOthers = false
-    /// That of the absent versions that readers know.
-    private var absentRevision = 0
+    private var isRepeatingAudit = false
     /// What is known of absent versions will be written soon.
     private var isKeepingAbsent = false
     /// Until what has changed about them is written.
@@ -96,12 +78,15 @@ final class NodeDriver: @unchecked Sendable {
     func start(_ start: Start) {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver starts once")
-        hadMembers = start.members.contains { $0.actor != start.node.actor }
-        knowsOthers = hadMembers
+        knowsOthers = start.members.contains { $0.actor != start.node.actor }
+        expectsOthers = knowsOthers || !configuration.bootstrap.isEmpty
         keeper = AddressKeeper(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
-        (keptFiles, storeProblems) = (start.keptFiles, start.storeProblems)
+        watch = NodeWatch(
+            of: start.node.actor, bound: start.transport.localAddress, expectsOthers: expectsOthers, now: .now, logger: logger)
+        watch?.keptFiles = start.keptFiles
+        watch?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
         running = Running(
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
@@ -110,11 +95,7 @@ final class NodeDriver: @unchecked Sendable {
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(start.node, ledger: start.ledger, members: start.members, wall: systemWallClock(), now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        // Who expects nobody has nothing to catch up with.
-        startedAt = expectsOthers ? .now : nil
-        hasMetOthers = !expectsOthers
-        loop.schedule(after: Self.patienceForOthers) { [weak self] in self?.tellIfAlone() }
-        if startedAt == nil { presence.caughtUp(at: .now) }
+        loop.schedule(after: NodeWatch.patienceForOthers) { [weak self] in self?.tellIfAlone() }
         lookAtCertificates()
         deliver(.started)
         bootstrap?.resolve()
@@ -126,6 +107,7 @@ final class NodeDriver: @unchecked Sendable {
         loop.preconditionCurrent()
         running?.recorder?.end()
         running = nil
+        watch = nil
         bootstrap?.stop()
         bootstrap = nil
         keeper?.stop()
@@ -153,41 +135,19 @@ final class NodeDriver: @unchecked Sendable {
             let now = Instant.now
             running?.node.handle(event, now: now, into: &effects)
             running?.recorder?.append(event, now: now, effects: effects.items)
-            effects.drain { perform($0) }
+            effects.drain {
+                perform($0, now: now)
+            } thenNews: {
+                hear($0, now: now)
+            }
         }
         isHandling = false
         setAlarm()
-        passOnAbsentVersions()
-        if !hasMetOthers, running?.node.isLevel == true { caughtUp() }
-        if let twin = running?.node.twin, !twins.contains(twin.life.startedAt) { meet(twin) }
-        if running?.node.copies.isEmpty == false { meetCopies() }
-        auditLog.look(at: running?.node.auditStatus, logger)
-        if let stranger = running?.node.stranger { strangers.look(at: stranger, logger) }
         if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
-    }
-
-    private func meet(_ twin: Membership.Twin) {
-        guard twins.count < Self.twinsMaximum else { return }
-        twins.insert(twin.life.startedAt)
-        guard let configuration = running?.node.configuration, let writer = running?.writer, let life = configuration.attributes.life
-        else { return }
-        let own = MemberRecord(actor: configuration.actor, address: configuration.address, generation: configuration.generation)
-        part(from: twin, own, life, writer, logger)
-    }
-
-    /// Those that have an identity of their own by now. With some of them this node may never have talked before.
-    private func meetCopies() {
-        guard let copies = running?.node.copies, let writer = running?.writer else { return }
-        for copy in copies where !twins.contains(copy.startedAt) && twins.count < Self.twinsMaximum {
-            twins.insert(copy.startedAt)
-            part(from: copy, writer, logger)
-        }
     }
 
     /// Queries ask for gaps as well.
     private func passOnAbsentVersions() {
-        guard let revision = running?.node.absentRevision, revision != absentRevision else { return }
-        absentRevision = revision
         if let versions = running?.node.absentVersions { running?.readers.source.note(versions) }
         guard !isKeepingAbsent else { return }
         isKeepingAbsent = true
@@ -200,8 +160,8 @@ final class NodeDriver: @unchecked Sendable {
 
     /// A local transaction committed. Called in the order of the commits.
     func transactionCommitted(_ chunks: [Chunk]) {
-        writes.succeeded()
-        counters.versionsCommitted += 1
+        watch?.writes.succeeded()
+        watch?.counters.versionsCommitted += 1
         deliver(.transactionCommitted(chunks))
     }
 
@@ -210,25 +170,25 @@ final class NodeDriver: @unchecked Sendable {
     ) {
         let now = Instant.now
         notePause(now: now)
-        if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { writes.succeeded() }
-        for each in lags { hearAgain(each.actor, at: now) }
-        for each in lags where presence.counts(each.lag, of: each.actor, now: now) { lag.record(each.lag, now: now) }
+        if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
+        watch?.merged(lags, among: members, now: now)
         deliver(.stored(token, result))
     }
 
     /// The database refused a write. It is tried again now and then, because nobody else might.
     func writeFailed(_ reason: String) {
         loop.preconditionCurrent()
-        if writes.failed(reason, now: .now) { tryToWriteLater() }
+        if watch?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
     }
 
     private func tryToWriteLater() {
         _ = loop.schedule(after: WriteFailures.pause) { [weak self] in
-            guard let self, running != nil, writes.problem != nil else { return }
+            guard let self, let writes = watch?.writes, writes.problem != nil else { return }
             guard writes.needsTrial(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
             running?.writer.keep(versions) { [self] failure in
                 loop.execute {
-                    if failure == nil, self.writes.needsTrial(now: .now) { self.writes.succeeded() } else { self.tryToWriteLater() }
+                    guard failure == nil, self.watch?.writes.needsTrial(now: .now) == true else { return self.tryToWriteLater() }
+                    self.watch?.writes.succeeded()
                 }
             }
         }
@@ -236,7 +196,7 @@ final class NodeDriver: @unchecked Sendable {
 
     /// A process that stood still, or whose machine did, is late with everything that others did meanwhile. That is no lag.
     private func notePause(now: Instant) {
-        if let alarm, now - alarm.at >= Presence.pause { presence.stoodStill(until: now) }
+        if let alarm, now - alarm.at >= Presence.pause { watch?.presence.stoodStill(until: now) }
     }
 
     /// The bootstrap names were resolved. `entries`: what each entry of the list means.
@@ -263,10 +223,10 @@ final class NodeDriver: @unchecked Sendable {
         deliver(.addressChanged(address))
     }
 
-    /// Says what others will hold against the certificates that this node shows at present, and remembers it for `problems`.
+    /// The certificates may be others, or the address that they have to name.
     func lookAtCertificates() {
         guard let identity = running?.transport.identity, let address = address.withLock({ $0 }) else { return }
-        for problem in certificates.look(at: identity, address: address) { logger.warning("\(problem)") }
+        watch?.look(at: identity, address: address)
     }
 
     /// Closes every connection to other nodes; new ones are made when they are wanted.
@@ -277,7 +237,7 @@ final class NodeDriver: @unchecked Sendable {
 
     // MARK: Effects out
 
-    private func perform(_ effect: Effect) {
+    private func perform(_ effect: Effect, now: Instant) {
         switch effect {
         case .sendDatagram(let address, let bytes): running?.transport.sendDatagram(to: address, bytes)
         case .sendMessage(let address, let bytes): running?.transport.sendMessage(to: address, bytes)
@@ -288,10 +248,10 @@ final class NodeDriver: @unchecked Sendable {
         case .store(let operation, let token): store(operation, token)
         case .showMembers(let changes): running?.members.show(changes)
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
-        case .notify(let notice): tell(notice)
+        case .notify(let notice): tell(notice, now: now)
         case .measure(let measurement):
-            if case .probed(let member, _) = measurement { presence.answered(member, at: .now) }
-            counters.add(measurement)
+            if case .probed(let member, _) = measurement { watch?.presence.answered(member, at: now) }
+            watch?.counters.add(measurement)
         }
     }
 
@@ -330,60 +290,49 @@ final class NodeDriver: @unchecked Sendable {
         handleBacklog()
     }
 
-    private func tell(_ notice: Notice) {
-        counters.add(notice)
+    private func tell(_ notice: Notice, now: Instant) {
+        watch?.hear(notice, among: members, now: now)
         switch notice {
         case .memberUp(let member):
-            logger.info("member is up", metadata: member.metadata)
-            presence.came(member.actor, at: .now)
             // Later ones are written with others that come at the same time. Without the first a crash would leave nobody to go back to.
             if !knowsOthers { deliver(.deadlinePassed(.node(.saveMembers))) }
             knowsOthers = true
-            addresses.joined(member, members)
             keeper?.met(member)
-            if let words = families.came(member, bound: running?.transport.localAddress, among: members) { logger.error("\(words)") }
-        case .memberSuspected(let member):
-            logger.info("member is suspected", metadata: member.metadata)
-            presence.went(member.actor)
-            running?.transport.renewConnections(to: member.address)
-        case .memberDown(let member):
-            logger.warning("member is down", metadata: member.metadata)
-            presence.went(member.actor)
-            tellIfAlone()
-            if let holder = addresses.holder(insteadOf: member, members), holder != actor {
-                logger.error(
-                    "a member tells an address at which another one answers, so nobody reaches it: give each its own gossip.external_addr",
-                    metadata: ["address": "\(member.address)", "unreachable": "\(member.actor)", "answers": "\(holder)"])
-            }
-        case .memberLeft(let member):
-            logger.info("member left", metadata: member.metadata)
-            presence.went(member.actor)
-            addresses.left(member)
-        case .refuted(let incarnation):
-            logger.info("others thought this node was gone; told them otherwise", metadata: ["incarnation": "\(incarnation)"])
-        case .left:
-            left.complete(())
-        case .versionApplied: break
-        case .malformed(let address, let reason):
-            logger.debug("input was not understood", metadata: ["from": "\(address)", "reason": "\(reason)"])
-        case .chunkRefused(let chunk, let reason):
-            if let line = refusals.line(reason, ["chunk": "\(chunk)"], now: .now) { logger.warning("a change was refused", metadata: line) }
-        case .storeFailed(let reason):
-            if let line = failures.line(reason, now: .now) { logger.error("the store failed", metadata: line) }
+        case .memberSuspected(let member): running?.transport.renewConnections(to: member.address)
+        case .memberDown: tellIfAlone()
+        case .left: left.complete(())
         case .confirmed(let number, var confirmation):
             // Who was never met has no name, and is missing all the same.
             if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = [.unmet] }
             waits.confirmed(number, confirmation)
+        case .memberLeft, .refuted, .versionApplied, .malformed, .chunkRefused, .storeFailed: break
         }
         configuration.observe?(notice)
     }
 
-    // MARK: Questions
-
-    var members: [Member] {
-        loop.preconditionCurrent()
-        return running?.node.members ?? []
+    private func hear(_ news: News, now: Instant) {
+        watch?.hear(news, now: now)
+        switch news {
+        case .absenceChanged: passOnAbsentVersions()
+        case .part(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
+        case .audited: if watch?.auditLog.isBehind == true { repeatAuditLater() }
+        case .caughtUp, .strangerHeard: break
+        }
     }
+
+    /// The log has a line about audits now and then only, and the last findings must not wait for the next pass.
+    private func repeatAuditLater() {
+        guard !isRepeatingAudit else { return }
+        isRepeatingAudit = true
+        loop.schedule(after: AuditLog.pause) { [weak self] in
+            self?.isRepeatingAudit = false
+            if let status = self?.running?.node.auditStatus { self?.hear(.audited(status), now: .now) }
+        }
+    }
+
+    private func tellIfAlone() { if running != nil, isAlone, let loneliness = sight.loneliness { logger.warning("\(loneliness)") } }
+
+    // MARK: Those who wait
 
     /// Tells `told` true once all versions are here, false when the node ends first.
     func wait(for versions: [ActorVersion], _ told: OneShot<Bool>) {
@@ -399,49 +348,5 @@ final class NodeDriver: @unchecked Sendable {
         var request = request
         request.number = waits.addConfirmation(told)
         deliver(.commanded(.confirm(request)))
-    }
-
-    /// Whether this node has had everything that its peers knew when it started, or there was nobody to have it from.
-    var hasCaughtUp: Bool {
-        loop.preconditionCurrent()
-        if let startedAt, running != nil, isAlone, Instant.now - startedAt >= Self.patienceForOthers {
-            self.startedAt = nil
-            presence.caughtUp(at: .now)
-            logger.info("no other member was found: going on with what is here")
-        }
-        return startedAt == nil && running != nil
-    }
-
-    /// A node that finds nobody is as good as its cluster gets.
-    private static let patienceForOthers: Duration = .seconds(10)
-
-    private func caughtUp() {
-        (startedAt, hasMetOthers) = (nil, true)
-        presence.caughtUp(at: .now)
-        logger.info("caught up with the cluster")
-    }
-
-    private func tellIfAlone() { if isAlone, expectsOthers, let loneliness { logger.warning("\(loneliness)") } }
-
-    /// Nil when the driver does not run.
-    var actor: ActorID? { running?.node.configuration.actor }
-
-    /// True while no other member is present.
-    var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
-
-    /// Nil when the driver does not run.
-    func status() -> RuntimeStatus? {
-        loop.preconditionCurrent()
-        guard running != nil else { return nil }
-        var status = running?.status(lag99: lag.percentile99(now: .now), counters: counters)
-        status?.hasCaughtUp = hasCaughtUp && hasMetOthers
-        status?.problems = problems
-        return status
-    }
-}
-
-extension MemberRecord {
-    fileprivate var metadata: Logger.Metadata {
-        ["actor": "\(actor)", "address": "\(address)", "generation": "\(generation)"]
     }
 }

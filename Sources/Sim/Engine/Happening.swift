@@ -28,9 +28,7 @@ package enum Happening {
     /// A step of what the store does now and then.
     case storeMaintains(host: Int, life: Int)
     /// A process does what has to be done because another one runs on a copy of its database.
-    indirect case twinMet(host: Int, life: Int, Membership.Twin)
-    /// A copy has taken a new identity.
-    indirect case copyKnown(host: Int, life: Int, FormerIdentity)
+    indirect case parts(host: Int, life: Int, Parting)
     /// The log is moved into the database.
     case logMoves(host: Int, life: Int)
     case transactionArrives(source: Int)

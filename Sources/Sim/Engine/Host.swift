@@ -151,8 +151,6 @@ package final class Process {
     /// The connections beside the writer, where there is a disk.
     var reader: StoreReader?
     var checkpointer: Checkpointer?
-    /// When those processes on copies of this database were started that this one has parted from.
-    var twins: Set<UInt64> = []
     /// The store as it was verified last.
     var verified: VerifiedState?
     /// Small databases should meet checkpoints, too.

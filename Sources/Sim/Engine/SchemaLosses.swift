@@ -4,11 +4,17 @@
 ///
 /// Tables are named as they are, and columns as `table.column`; compared as SQLite does, whatever their case.
 package struct SchemaLosses {
+    /// What is known of one database. It goes wherever its files are copied.
+    struct Database {
+        /// What it has, and what it has had without a break since it was empty.
+        var present: [String] = []
+        var kept: Set<String> = []
+    }
+
     /// What some machine has had and has dropped, each name once.
     private var dropped: [String] = []
-    /// By machine: what its database has, and what it has had without a break since it was empty.
-    private var present: [Int: [String]] = [:]
-    private var kept: [Int: Set<String>] = [:]
+    /// By machine.
+    var databases: [Int: Database] = [:]
 
     package init() {}
 
@@ -24,19 +30,15 @@ package struct SchemaLosses {
         dropped += forgone.map { $0.lowercased() }.filter { !dropped.contains($0) }
         let names = names.map { $0.lowercased() }
         let now = Set(names)
+        var database = databases[machine] ?? Database()
         if isNew {
-            kept[machine] = now
+            database.kept = now
         } else {
-            dropped += (present[machine] ?? []).filter { !now.contains($0) && !dropped.contains($0) }
-            kept[machine]?.formIntersection(now)
+            dropped += database.present.filter { !now.contains($0) && !dropped.contains($0) }
+            database.kept.formIntersection(now)
         }
-        present[machine] = names
-    }
-
-    /// The disk of a machine becomes a copy of another one's.
-    mutating func copy(from source: Int, to machine: Int) {
-        present[machine] = present[source]
-        kept[machine] = kept[source]
+        database.present = names
+        databases[machine] = database
     }
 
     /// Whether some machine has dropped the table, or the column of it.
@@ -46,12 +48,12 @@ package struct SchemaLosses {
     /// versions, or this machine has had it all the time, and takes no version for whole that lacks something of it.
     package func isWhole(_ table: String, column: String? = nil, at machine: Int) -> Bool {
         let name = Self.name(table, column)
-        return !dropped.contains(name) || kept[machine]?.contains(name) == true
+        return !dropped.contains(name) || databases[machine]?.kept.contains(name) == true
     }
 
     /// Whether another machine has kept all that this one has.
     func isCovered(_ machine: Int, by other: Int) -> Bool {
-        dropped.allSatisfy { kept[machine]?.contains($0) != true || kept[other]?.contains($0) == true }
+        dropped.allSatisfy { databases[machine]?.kept.contains($0) != true || databases[other]?.kept.contains($0) == true }
     }
 
     private static func name(_ table: String, _ column: String?) -> String { (column.map { "\(table).\($0)" } ?? table).lowercased() }

@@ -53,7 +53,10 @@ extension DiskAction: SimulatedFault {
 extension BackupAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
         simulation.backups[mark] = [:]
-        for node in nodes { simulation.backups[mark]?[node] = simulation.hosts[node].disk?.copy() }
+        for node in nodes {
+            let copy = simulation.hosts[node].disk.map { DiskCopy(files: $0.copy(), schema: simulation.losses.databases[node]) }
+            simulation.backups[mark]?[node] = copy
+        }
     }
 }
 

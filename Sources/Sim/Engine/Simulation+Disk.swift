@@ -112,7 +112,7 @@ extension Simulation {
         case .wipe:
             disk.wipe()
             replaceIdentity(of: host)
-        case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index] ?? [:], reservation)
+        case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index], reservation)
         case .clone(let source): clone(hosts[source], onto: host, disk)
         case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
         }
@@ -153,16 +153,15 @@ extension Simulation {
         hostOf[host.identity] = host.index
     }
 
-    private func restore(
-        _ host: Host, _ disk: SimulatedDisk, from backup: NamedFiles<[UInt8]>, _ reservation: DiskFault.Reservation
-    ) {
-        guard backup[DiskFault.File.database.path] != nil else {
+    private func restore(_ host: Host, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation) {
+        guard let backup = copy?.files, backup[DiskFault.File.database.path] != nil else {
             // The disk was empty then: whoever opens a database there is somebody new.
             disk.wipe()
             return replaceIdentity(of: host)
         }
         host.writer += hosts.count
         host.hasLostData = true
+        losses.databases[host.index] = copy?.schema
         var contents: NamedFiles<[UInt8]?> = [:]
         for file in [DiskFault.File.database, .log] { contents[file.path] = .some(backup[file.path]) }
         switch reservation {
@@ -218,6 +217,13 @@ extension Simulation {
         for strike in host.spoilers { strikes.mark(strike) }
         for _ in 0..<count { host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: time) }
     }
+}
+
+/// A disk as it was at one moment.
+struct DiskCopy {
+    let files: NamedFiles<[UInt8]>
+    /// What its database had dropped by then.
+    let schema: SchemaLosses.Database?
 }
 
 extension DiskFault.File {

@@ -15,7 +15,7 @@ extension Simulation {
         // They are files of that machine, too.
         host.schemaChange = source.schemaChange
         sharedIdentities.insert(source.identity)
-        losses.copy(from: source.index, to: host.index)
+        losses.databases[host.index] = losses.databases[source.index]
     }
 
     /// A machine whose disk was replaced is whoever its database says.
@@ -25,50 +25,37 @@ extension Simulation {
         if hostOf[actor] == nil { hostOf[actor] = host.index }
     }
 
-    func lookForTwin(of host: Host) {
-        guard let process = host.process, mutant != .twinOverlooked else { return }
-        if let twin = process.node.twin, process.twins.insert(twin.life.startedAt).inserted {
-            heap.push(.twinMet(host: host.index, life: host.life, twin), at: write(at: host).nanoseconds)
-        }
-        guard !process.node.copies.isEmpty, mutant != .twinUnheardOf else { return }
-        for copy in process.node.copies where process.twins.insert(copy.startedAt).inserted {
-            heap.push(.copyKnown(host: host.index, life: host.life, copy), at: write(at: host).nanoseconds)
-        }
+    /// It waits for its turn at the writer.
+    func schedule(_ parting: Parting, at host: Host) {
+        guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
+        heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
     }
 
-    func part(from twin: Membership.Twin, at host: Host, life: Int) {
-        guard host.life == life, let process = host.process, let own = process.node.configuration.attributes.life else { return }
-        let record = MemberRecord(actor: host.identity, address: host.address, generation: process.node.configuration.generation)
-        let floor = own.floorSinceCopy(twin.life)
-        guard twin.keepsIdentity(beside: record, own), mutant != .twinStays else {
-            return reissue(above: floor, copy: twin.life.startedAt, at: host, life: life)
-        }
+    func carryOut(_ parting: Parting, at host: Host, life: Int) {
+        guard host.life == life, let store = host.process?.store else { return }
         trace.record(.upkeep, host: host.index, at: clock.now)
-        origins.note(host.identity, process.store.ledger.head(of: host.identity))
+        var parting = parting
+        let floor = parting.floor
+        if mutant == .twinStays { parting.step = .renumber }
+        if mutant == .twinForgets, parting.step == .giveUpIdentity { parting.floor = .max }
+        if parting.step == .giveUpIdentity { origins.note(host.identity, store.ledger.head(of: host.identity)) }
         do throws(StoreError) {
-            try process.store.giveUpIdentity(above: mutant == .twinForgets ? .max : floor)
-            referee.acknowledged.renumbered(host: host.writer, above: floor)
-            crash(host)
-            replaceIdentity(of: host)
-            restartLater(host)
+            switch try store.part(parting) {
+            case .identityGivenUp:
+                referee.acknowledged.renumbered(host: host.writer, above: floor)
+                crash(host)
+                referee.renumbered(host.identity, above: floor, in: self)
+                replaceIdentity(of: host)
+                restartLater(host)
+            case .renumbered(let changes):
+                guard !changes.isEmpty else { return }
+                noteSurvivors(of: host)
+                chargeSyncs(to: host)
+                deliver(.storeChanged(changes), to: host)
+            }
         } catch {
             noteFailure(of: error, at: host, "parting from a copy")
-            heap.push(.twinMet(host: host.index, life: life, twin), at: (clock.now + Store.partingPause).nanoseconds)
-        }
-    }
-
-    func reissue(above floor: UInt64, copy: UInt64, at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
-        trace.record(.upkeep, host: host.index, at: clock.now)
-        do throws(StoreError) {
-            guard let version = try process.store.reissue(above: floor, copy: copy) else { return }
-            noteSurvivors(of: host)
-            chargeSyncs(to: host)
-            deliver(.storeChanged([.completed(host.identity, versions: version...version)]), to: host)
-        } catch {
-            noteFailure(of: error, at: host, "parting from a copy")
-            let copy = FormerIdentity(actor: host.identity, floor: floor, startedAt: copy)
-            heap.push(.copyKnown(host: host.index, life: life, copy), at: (clock.now + Store.partingPause).nanoseconds)
+            heap.push(.parts(host: host.index, life: life, parting), at: (clock.now + Store.partingPause).nanoseconds)
         }
     }
 }

@@ -38,7 +38,7 @@ public final class Simulation {
     /// What faults did to machines; what they did to the network it knows itself.
     var strikes = StrikeMarks()
     /// Copies of disks for faults that put them back, by the mark of the fault and by node.
-    var backups: [UInt64: [Int: NamedFiles<[UInt8]>]] = [:]
+    var backups: [UInt64: [Int: DiskCopy]] = [:]
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
     var refusals = Refusals()
     @exclusivity(unchecked) package var sessions = SessionTable()
@@ -188,8 +188,7 @@ public final class Simulation {
         case .storeBreaks(let host, let life, let reason): storeBreaks(at: hosts[host], life: life, reason)
         case .storeUpkeep(let host, let life): storeUpkeep(at: hosts[host], life: life)
         case .storeMaintains(let host, let life): storeMaintains(at: hosts[host], life: life)
-        case .twinMet(let host, let life, let twin): part(from: twin, at: hosts[host], life: life)
-        case .copyKnown(let host, let life, let copy): reissue(above: copy.floor, copy: copy.startedAt, at: hosts[host], life: life)
+        case .parts(let host, let life, let parting): carryOut(parting, at: hosts[host], life: life)
         case .logMoves(let host, let life): logMoves(at: hosts[host], life: life)
         case .transactionArrives(let source): transactionArrives(source: source)
         case .transactionFinishes(let host, let life): transactionFinishes(at: hosts[host], life: life)
@@ -221,8 +220,9 @@ public final class Simulation {
         #else
             if events % Self.invariantStride == 0 { process.node.checkInvariants() }
         #endif
-        perform(for: host)
-        if hasClones { lookForTwin(of: host) }
+        let news = effects.news
+        if effects.isEmpty { effects.drain { _ in } } else { perform(for: host) }
+        for case .part(let parting) in news { schedule(parting, at: host) }
     }
 
     /// Does what the node of `host` wants, in order. Whatever follows from it waits in the heap: nothing is handled in between.

@@ -9,6 +9,26 @@ extension Store {
     /// Until a database that could not part from its copy, for want of room say, is asked again. Meanwhile rows differ between nodes.
     public static let partingPause = Duration.seconds(5)
 
+    /// What has come of a `Parting`.
+    package enum Parted: Sendable {
+        /// The process has to start anew.
+        case identityGivenUp
+        /// For the node's copy of the ledger; none when nothing was left to be given a new number.
+        case renumbered([LedgerChange])
+    }
+
+    /// Does what the node has decided. After an error it is to be asked again, `partingPause` later.
+    package func part(_ parting: Parting) throws(StoreError) -> Parted {
+        switch parting.step {
+        case .giveUpIdentity:
+            try giveUpIdentity(above: parting.floor)
+            return .identityGivenUp
+        case .renumber:
+            let version = try reissue(above: parting.floor, copy: parting.copy)
+            return .renumbered(version.map { [.completed(actor, versions: $0...$0)] } ?? [])
+        }
+    }
+
     /// Notes that this database has to take a new identity when it is opened next.
     ///
     /// - Parameter floor: versions of its actor above this one were written since the copy.
@@ -25,13 +45,14 @@ extension Store {
     /// Gives what this actor wrote in versions above `floor`, and what still stands of it, a version of its own far above all that
     /// the twin can have used.
     ///
-    /// - Parameter copy: when the twin's process was started; done once for each. Nil: done by every call.
+    /// - Parameter copy: when the twin's process was started; done once for each, and again for a lower floor, because several may have
+    ///   been started in one millisecond. Nil: done by every call.
     /// - Returns: the version; nil when nothing was left.
     public func reissue(above floor: UInt64, copy: UInt64? = nil) throws(StoreError) -> UInt64? {
         try checkUsable()
         if let copy {
             let key = "\(Twin.copyKeyPrefix)\(copy)"
-            guard try Bookkeeping.readMeta(connection, key) == nil else { return nil }
+            if let done = try Bookkeeping.readMeta(connection, key), done <= Int64(clamping: floor) { return nil }
             let version = try reissue(above: floor)
             // Last: without this the next process does it again, which is no harm. The version is there, so it must be told.
             do throws(StoreError) {

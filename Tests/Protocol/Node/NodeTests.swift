@@ -39,6 +39,18 @@ import Testing
         return nil
     }
 
+    @Test("node: a stranger is news once, and news go with the effects")
+    func news() {
+        let box = Box()
+        var effects = Effects()
+        for _ in 0..<2 {
+            box.node.handle(.messageReceived(from: Sample.address(9), bytes: message([], cluster: 8)), now: .zero, into: &effects)
+        }
+        #expect(effects.news == [.strangerHeard(Sample.address(9))])
+        effects.drain { _ in }
+        #expect(effects.news == [])
+    }
+
     // MARK: The store
 
     @Test("node: chunks go to the store one batch at a time, and what comes meanwhile makes the next")

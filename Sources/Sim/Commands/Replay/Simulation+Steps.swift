@@ -72,8 +72,9 @@ extension Simulation {
         case .storeUpkeep(let host, _): "node \(host): a step of the store's upkeep"
         case .storeMaintains(let host, _): "node \(host): a step of the store's maintenance"
         case .logMoves(let host, _): "node \(host): the write-ahead log is moved into the database"
-        case .copyKnown(let host, _, _): "node \(host) has heard of a former copy of itself"
-        case .twinMet(let host, _, let twin): "node \(host) parts from a copy of itself at \(twin.record.address)"
+        case .parts(let host, _, let parting):
+            parting.address.map { "node \(host) parts from a copy of itself at \($0)" }
+                ?? "node \(host) has heard of a former copy of itself"
         case .hostResumes(let host): "node \(host) takes the next thing out of its inbox"
         }
     }
@@ -84,7 +85,7 @@ extension Simulation {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),
             .storeFinishes(let host, _, _, _), .storeBreaks(let host, _, _), .subscriptionTurn(let host, _),
             .transactionFinishes(let host, _), .storeUpkeep(let host, _), .storeMaintains(let host, _), .logMoves(let host, _),
-            .twinMet(let host, _, _), .copyKnown(let host, _, _):
+            .parts(let host, _, _):
             host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node

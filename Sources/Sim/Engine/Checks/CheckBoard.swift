@@ -160,6 +160,11 @@ package struct CheckBoard {
         entries[index].reason = "no look has found it true"
     }
 
+    /// Takes versions out of all goals.
+    mutating func withdraw(_ versions: IntervalSet, of actor: ActorID) {
+        for index in entries.indices { entries[index].goal?.withdraw(versions, of: actor) }
+    }
+
     /// The checks whose goal is not reached yet, with what they wait for.
     package func pending(at now: Instant) -> [(check: Int, goal: Check.Goal)] {
         entries.enumerated().compactMap { index, entry in

@@ -4,7 +4,7 @@ import PatinaProtocol
 package struct GoalTracker {
     package let begun: Instant
     /// The union of what the live nodes knew, by actor in ascending order.
-    private let target: [(actor: ActorID, versions: IntervalSet)]
+    private var target: [(actor: ActorID, versions: IntervalSet)]
     /// For each node how many entries of the target it is known to cover. What is known stays known, so a look goes on where the
     /// last one ended.
     private var covered: [Int]
@@ -22,6 +22,11 @@ package struct GoalTracker {
             }
         }
         target = union.keys.sorted().map { ($0, union[$0] ?? IntervalSet()) }
+    }
+
+    /// Nobody is asked for these versions any more.
+    mutating func withdraw(_ versions: IntervalSet, of actor: ActorID) {
+        for index in target.indices where target[index].actor == actor { target[index].versions.remove(versions) }
     }
 
     /// What the node still lacks; nil when it has everything.

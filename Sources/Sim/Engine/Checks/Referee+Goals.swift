@@ -16,6 +16,15 @@ extension Referee {
         schedulePoll(in: cluster)
     }
 
+    /// A process has ended to give up its identity. What it alone had of the numbers that it shared with its twin comes under other ones.
+    func renumbered(_ actor: ActorID, above floor: UInt64, in cluster: some ClusterView) {
+        guard floor < .max else { return }
+        var gone = IntervalSet((floor + 1)...(.max))
+        for node in cluster.observed { gone.remove(node.ledger?[actor]?.complete ?? IntervalSet()) }
+        checks.withdraw(gone, of: actor)
+        for index in catchUps.indices { catchUps[index].withdraw(gone, of: actor) }
+    }
+
     private func tracker(in cluster: some ClusterView) -> GoalTracker {
         GoalTracker(begun: cluster.now, nodes: cluster.observed.count, ledgers: cluster.observed.compactMap(\.ledger))
     }

@@ -1,4 +1,3 @@
-import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
@@ -11,11 +10,12 @@ struct AuditLog {
     /// Rows that were right at others, at the last line about them.
     private var told: UInt64 = 0
     private var toldAt: Instant?
+    /// The last look came too soon for a line, and there has to be another one.
+    private(set) var isBehind = false
 
-    mutating func look(at status: AuditStatus?, _ logger: Logger) {
-        guard let status, status.findings != findings else { return }
-        let now = Instant.now
-        if let toldAt, now - toldAt < Self.pause { return }
+    mutating func look(at status: AuditStatus, now: Instant, _ logger: Logger) {
+        isBehind = status.findings != findings && toldAt.map { now - $0 < Self.pause } == true
+        guard status.findings != findings, !isBehind else { return }
         findings = status.findings
         toldAt = now
         if let open = status.openText { logger.warning("\(open)") }

@@ -1,0 +1,46 @@
+import PatinaProtocol
+
+/// What can be seen of a node at one moment, as far as its problems follow from it.
+struct NodeSight {
+    var members: [Member] = []
+    /// No other member is present.
+    var isAlone = false
+    /// The configuration, or the last run, knows others.
+    var expectsOthers = false
+    /// Who answers at the address that this node tells others, as a peer says.
+    var addressHolder: ActorID?
+    /// Who sent something of another cluster last.
+    var stranger: Address?
+    /// What may be wrong with the address that this node tells.
+    var addressDoubt: String?
+    /// Versions that wait for the schema, and what for.
+    var waitingVersions = 0
+    var waitingReason: String?
+    var audit = AuditStatus()
+
+    /// Why nobody answers, as far as this node can know; nil when somebody does, or nobody is expected to.
+    var loneliness: String? {
+        guard isAlone, expectsOthers else { return nil }
+        return addressDoubt.map { "\(silence); \($0)" } ?? silence
+    }
+
+    private var silence: String {
+        if let addressHolder {
+            return "this node tells the address of \(addressHolder), so nobody reaches it: give each its own gossip.external_addr"
+        }
+        if let stranger {
+            return "no other member answers, but a node of another cluster does, at \(stranger): "
+                + "its gossip.cluster_id or gossip.member_id is not that of this node"
+        }
+        return "no other member answers, although gossip.bootstrap, or the last run, knows some: "
+            + "what is written here stays here until one does"
+    }
+
+    /// What this node does not take for want of a table or column; nil when nothing waits.
+    var unfitting: String? {
+        guard waitingVersions > 0 else { return nil }
+        let reason = waitingReason.map { " (\($0))" } ?? ""
+        return "\(waitingVersions) transactions of other nodes wait for a table or column that this node does not have\(reason): "
+            + "give it the schema files of the others, and run `patina reload`"
+    }
+}

@@ -261,7 +261,8 @@ import Testing
             #expect(try await look(host) == [["theirs"], ["web"]])
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1", .down)
             #expect(try await look(host) == [["theirs"], ["web"]])
-            // This one starts while the other is away.
+            // This one starts while the other is away, beside a member of another name, and has never heard of the other.
+            try host.tables.show(ActorID(high: 1, low: 1), host: "third", address: "10.0.0.3:1")
             let again = try RegisteredHost(path: path, tables: host.tables, rounds: rounds)
             await again.registry.open()
             #expect(try await look(again) == [["theirs"], ["web"]])
@@ -270,7 +271,7 @@ import Testing
         }
     }
 
-    @Test("own rows: maintenance goes on under a new name while it is not yet known who has the old one, and ends when it is ended")
+    @Test("own rows: maintenance goes on under a new name from the start, and ends when it is ended")
     func maintenanceAtOnce() async throws {
         try await withDefinitions { path in
             let first = try RegisteredHost(path: path, host: "old")
@@ -280,7 +281,6 @@ import Testing
             let second = try RegisteredHost(path: path, host: "new", tables: first.tables, rounds: .init(now: { .zero }))
             await second.registry.open()
             let query = "SELECT node FROM consul_checks WHERE id = '_service_maintenance:web' ORDER BY node"
-            await second.registry.lookAtNames()
             #expect(try first.tables.texts(query) == [["new"], ["old"]])
             try await second.registry.setMaintenance(of: "web", false, reason: "")
             await second.registry.lookAtNames()

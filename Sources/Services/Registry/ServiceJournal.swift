@@ -43,6 +43,8 @@ final class ServiceJournal: Sendable {
         var hosts: [String] = []
         /// Whether rows of a Consul were copied under these.
         var hasCopies = false
+        /// Whether another host had the last of the names, when that was known last.
+        var isShared = false
         /// Bytes of all of them.
         var entryBytes = 0
         /// Bytes of the file as this process left it; nil when it has to be written whole.
@@ -70,6 +72,7 @@ final class ServiceJournal: Sendable {
         var found: [Key: JSONValue] = [:]
         var reader = JSONReader(bytes)
         var (documentBytes, isCut, hosts, hasCopies) = (0, false, [] as [String], false)
+        var isShared = false
         while let start = bytes[reader.position...].firstIndex(where: { !Self.isSpace($0) }) {
             let document: JSONValue
             do throws(JSONError) { document = try JSONValue(&reader) } catch {
@@ -83,10 +86,11 @@ final class ServiceJournal: Sendable {
             }
             if let names = document["hosts"]?.array { hosts = names.compactMap(\.string) }
             if let copies = document["copies"] { hasCopies = copies == .boolean(true) }
+            if let shared = document["shared"] { isShared = shared == .boolean(true) }
             if documentBytes == 0 { documentBytes = reader.position }
         }
-        contents.withLock { [hosts, hasCopies] contents in
-            (contents.hosts, contents.hasCopies) = (hosts, hasCopies)
+        contents.withLock { [hosts, hasCopies, isShared] contents in
+            (contents.hosts, contents.hasCopies, contents.isShared) = (hosts, hasCopies, isShared)
             contents.entries = found.mapValues { $0.json() }
             contents.entryBytes = contents.entries.values.reduce(0) { $0 + $1.count }
             contents.documentBytes = documentBytes
@@ -107,15 +111,17 @@ final class ServiceJournal: Sendable {
     var hosts: [String] { contents.withLock { $0.hosts } }
     /// Whether rows of a Consul were copied under these.
     var hasCopies: Bool { contents.withLock { $0.hasCopies } }
+    /// Whether another host had the last of the names, when that was known last.
+    var isShared: Bool { contents.withLock { $0.isShared } }
 
     // MARK: Writing
 
     /// Returns once the disk has the names, if there is a file, or anything stands under them.
-    func write(hosts: [String], hasCopies: Bool) throws(SystemError) {
+    func write(hosts: [String], hasCopies: Bool, isShared: Bool) throws(SystemError) {
         try contents.withLock { contents throws(SystemError) in
-            guard contents.hosts != hosts || contents.hasCopies != hasCopies else { return }
-            (contents.hosts, contents.hasCopies) = (hosts, hasCopies)
-            if contents.fileBytes != nil || !contents.entries.isEmpty || hasCopies { try replace(&contents) }
+            guard (contents.hosts, contents.hasCopies, contents.isShared) != (hosts, hasCopies, isShared) else { return }
+            (contents.hosts, contents.hasCopies, contents.isShared) = (hosts, hasCopies, isShared)
+            if contents.fileBytes != nil || !contents.entries.isEmpty || hasCopies || isShared { try replace(&contents) }
         }
     }
 
@@ -201,6 +207,7 @@ final class ServiceJournal: Sendable {
             bytes.append(UInt8(ascii: "]"))
         }
         bytes += Array(",\n\"hosts\":".utf8) + JSONValue.array(contents.hosts.map { .string($0) }).json()
+        if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
         // Scripts stand in it: nobody else may write it, and tokens in headers are nobody else's business.
         try Files.replace(path, with: bytes, mode: 0o600)

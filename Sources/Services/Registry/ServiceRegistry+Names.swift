@@ -4,15 +4,27 @@ import PatinaStore
 
 /// The name of this host, under which its rows stand: it may be a new one, and others may have it too.
 extension ServiceRegistry {
-    /// Remembers it, before anything is written under it.
+    /// Remembers it, before anything is written under it, and goes on with what was known under the last one.
     func keepName() async {
+        let isSame = journal.hosts.last == rows.host
+        // Its namesake may be away just now, and this process has never heard of it.
+        if isSame, journal.isShared { seenNames[rows.host] = rounds.now() }
+        // Before the services are found under the new name. What fails here is tried again at each look.
+        nameInMaintenance = isSame ? nil : journal.hosts.last
+        try? await carryMaintenance()
         let others = journal.hosts.filter { $0 != rows.host }
-        await keep(names: others.suffix(Limits.formerNames - 1) + [rows.host], hasCopies: journal.hasCopies || copiesConsul)
+        await keep(
+            names: others.suffix(Limits.formerNames - 1) + [rows.host], hasCopies: journal.hasCopies || copiesConsul,
+            isShared: isSame && journal.isShared)
     }
 
-    private func keep(names: [String], hasCopies: Bool) async {
+    /// What is nil stays as it is.
+    private func keep(names: [String]? = nil, hasCopies: Bool? = nil, isShared: Bool? = nil) async {
         let outcome = await onThread { [journal] in
-            Result { () throws(SystemError) in try journal.write(hosts: names, hasCopies: hasCopies) }
+            Result { () throws(SystemError) in
+                try journal.write(
+                    hosts: names ?? journal.hosts, hasCopies: hasCopies ?? journal.hasCopies, isShared: isShared ?? journal.isShared)
+            }
         }
         if case .failure(let error) = outcome {
             logger.warning(
@@ -25,13 +37,9 @@ extension ServiceRegistry {
         // Before that little is known of the others.
         guard !isEnding, await backend.hasCaughtUp() else { return }
         do {
+            try await carryMaintenance()
             for name in journal.hosts where name != rows.host {
                 let members = try await members(called: name)
-                // At once, because the services are found under the new name already; and once, because an operator may end it.
-                if members.isTaken != true, !carriedNames.contains(name) {
-                    try await write([maintenance(from: name)])
-                    carriedNames.insert(name)
-                }
                 guard let isTaken = members.isTaken else { continue }
                 // Whoever has it now looks after its rows.
                 if !isTaken {
@@ -39,14 +47,15 @@ extension ServiceRegistry {
                     if journal.hasCopies { try await write(deletions(under: name, "source IS NULL")) }
                     logger.notice("services are found under the new name of this host alone", metadata: ["former": name, "new": rows.host])
                 }
-                await keep(names: journal.hosts.filter { $0 != name }, hasCopies: journal.hasCopies)
+                await keep(names: journal.hosts.filter { $0 != name })
             }
             let members = try await members(called: rows.host)
             hasNamesakes = members.isTaken
+            if let isTaken = members.isTaken, isTaken != journal.isShared { await keep(isShared: isTaken) }
             if !copiesConsul, journal.hasCopies, members.isTaken == false {
                 // Nobody looks after it any more.
                 try await write(deletions(under: rows.host, "source IS NULL"))
-                await keep(names: journal.hosts, hasCopies: false)
+                await keep(hasCopies: false)
                 logger.notice("what was copied from Consul is taken back: consul.sync is off")
             }
             // Agents on one machine have one name rightly: their services are where it says.
@@ -62,9 +71,10 @@ extension ServiceRegistry {
         }
     }
 
-    /// What an operator said of this host and its services goes on under its new name.
-    private func maintenance(from name: String) -> Statement {
-        Statement(
+    /// What an operator said of this host and its services goes on under its new name. Once, because an operator may end it.
+    private func carryMaintenance() async throws {
+        guard let name = nameInMaintenance else { return }
+        let copy = Statement(
             """
             INSERT INTO consul_checks (node, id, service_id, service_name, name, status, output, updated_at, source)
             SELECT ?1, id, service_id, service_name, name, status, output, updated_at, source FROM consul_checks
@@ -72,6 +82,8 @@ extension ServiceRegistry {
             ON CONFLICT (node, id) DO NOTHING
             """,
             .positional([.text(rows.host), .text(name), .text(Self.maintenance(of: nil)), .text(Self.maintenance(of: "*"))]))
+        try await write([copy])
+        nameInMaintenance = nil
     }
 
     /// Whether other members have a name, nil while that is not certain; and the address of one that is there, on another machine.

@@ -57,8 +57,8 @@ public actor ServiceRegistry {
     var hasNamesakes: Bool?
     /// When other members had a name last, and when it was looked at first.
     var seenNames: [String: Instant] = [:]
-    /// Former names whose maintenance goes on under the present one.
-    var carriedNames: Set<String> = []
+    /// The name of the last run, until its maintenance goes on under the present one.
+    var nameInMaintenance: String?
     var firstLook: Instant?
     /// False once something that was registered could not be read: then a row may be of a service that nobody remembers.
     var knowsAll = true

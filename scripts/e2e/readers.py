@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import socket
+import time
 
 from harness import Agent, check, check_equal, wait_until
 from streams import Loop, Stream, request
@@ -161,6 +162,32 @@ def test_idle_connections_give_way(workspace):
     check(follower.count("change") == 1 and not follower.has_ended, f"the subscriber hears of it: {follower.events}")
     for connection in held:
         connection.close()
+
+
+def test_readers_that_never_let_go(workspace):
+    """Slow clients that take turns do not let the write-ahead log grow for ever. A subscriber misses nothing."""
+    agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nwal_threshold_mb = 1\n").start()
+    client = agent.client()
+    client.execute(SERIES.format(1_000) + " INSERT INTO docs SELECT x, hex(randomblob(500)) FROM n")
+    loop = Loop()
+    follower = Follower(loop, agent, "/v1/subscriptions", "SELECT count(*), (SELECT max(n) FROM other) FROM docs a, docs b WHERE a.data < b.data")
+    loop.run(60, lambda: follower.count("eoq"))
+    (log,), slow, longest = agent.directory.glob("*.db-wal"), [], 0
+    # Each round writes a megabyte.
+    for number in range(200):
+        slow.append(ask(agent, "SELECT d.id, d.data FROM docs d, docs o"))
+        if len(slow) > 2:
+            slow.pop(0).close()
+        client.execute("UPDATE docs SET data = hex(randomblob(500))", f"INSERT INTO other VALUES ({number}, {number})")
+        longest = max(longest, log.stat().st_size)
+        # The log is looked after beside the writer, which must not be through before it has begun.
+        time.sleep(0.05)
+    check(longest < 120 << 20, f"a log of {longest >> 20} MiB\n{agent.log_end()}")
+    check("those that held it back were ended" in agent.log_text(), f"the log says what was done\n{agent.log_end()}")
+    for connection in slow:
+        connection.close()
+    loop.run(60, lambda: ", 199]" in str(follower.events[-2:]) or follower.has_ended)
+    check(", 199]" in str(follower.events[-2:]), f"the subscriber has the last write: {follower.events[-2:]}")
 
 
 def test_pages_of_a_long_log(workspace):

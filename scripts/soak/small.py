@@ -33,6 +33,8 @@ CREATE TABLE marks (id INTEGER PRIMARY KEY NOT NULL, n INTEGER);
 """
 SERIES = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s WHERE x < {}) "
 ROWS = 100_000
+# A quarter of the default. At sixteen times as much the agent ends queries that hold its log back.
+LOG_MEGABYTES = 16
 HUNGRY = [
     "SELECT * FROM bulk ORDER BY text",
     "SELECT a.text || b.text FROM bulk a, bulk b ORDER BY 1",
@@ -201,11 +203,10 @@ class Customer:
 
 
 def soak(workspace, minutes, megabytes, descriptors):
-    agent = Agent(workspace, "small", schema=SCHEMA + TABLES)
+    agent = Agent(workspace, "small", schema=SCHEMA + TABLES, lines=f"[perf]\nwal_threshold_mb = {LOG_MEGABYTES}\n")
     is_bounded = confine(agent, megabytes, descriptors)
     if not is_bounded:
-        text = agent.configuration.read_text()
-        agent.configuration.write_text(f"{text}\n[perf]\navailable_mb = {megabytes}\n")
+        agent.configuration.write_text(agent.configuration.read_text().replace("[perf]\n", f"[perf]\navailable_mb = {megabytes}\n"))
     agent.start()
     client = agent.client(timeout=60)
     for first in range(0, ROWS, 10_000):
@@ -216,13 +217,15 @@ def soak(workspace, minutes, megabytes, descriptors):
     drawing = subprocess.Popen(
         [sys.executable, DRAWING, "--port", str(agent.api_port), "--seconds", str(minutes * 60)], stdout=subprocess.PIPE, text=True
     )
-    most = 0
+    most, longest_log = 0, 0
     try:
         while drawing.poll() is None:
             check(agent.process.poll() is None, f"the agent ended with {agent.process.returncode}\n{agent.log_end()}")
             with contextlib.suppress(OSError):
                 most = max(most, agent.resident_bytes("RssAnon"))
             check(is_bounded or most < megabytes * MEBIBYTE, f"{most // MEBIBYTE} MiB in memory\n{agent.log_end()}")
+            longest_log = max(longest_log, *(log.stat().st_size for log in agent.directory.glob("*.db-wal")))
+            check(longest_log < 48 * LOG_MEGABYTES * MEBIBYTE, f"a write-ahead log of {longest_log // MEBIBYTE} MiB\n{agent.log_end()}")
             customer.visit()
             time.sleep(0.2)
     finally:
@@ -230,6 +233,7 @@ def soak(workspace, minutes, megabytes, descriptors):
         drawing.kill()
         times = ", ".join(f"{what} {took:.2f} s" for what, took in customer.slowest.items())
         print(f"    {customer.written} writes, {customer.refused} refusals, at most {most // MEBIBYTE} MiB; slowest: {times}")
+        print(f"    the write-ahead log had at most {longest_log // MEBIBYTE} MiB")
         print(f"    beside them: {crowd.counts}")
     check(drawing.returncode == 0, f"a drawn request was not answered as the document says\n{agent.log_end()}")
     print(f"    drawn requests: {drawing.communicate()[0].strip()}")

@@ -321,7 +321,8 @@ public enum Settings {
         Setting(
             "perf.wal_threshold_mb", "64", fallback: "`64` (Corrosion: 5120)",
             "the size that the file of the write-ahead log is cut to when it begins anew, 1 to 1048576; a log of four times that size is "
-                + "warned of: a long read holds it back, or more is written than the disk takes, and then transactions are slowed down"
+                + "warned of: a long read holds it back, or more is written than the disk takes, and then transactions are slowed down. "
+                + "At sixteen times that size queries that hold it back are ended"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let megabytes = try reader.integer(key, in: 1...1_048_576) { new.database.store.logBytes = megabytes << 20 }
         },

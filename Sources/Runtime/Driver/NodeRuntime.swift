@@ -143,7 +143,10 @@ public final class NodeRuntime: Sendable {
             for note in opened.problems + opened.notes + applied.notes { logger.warning("\(note)") }
             if let damage = opened.damagedLog { logger.warning("the database was mended", metadata: ["reason": "\(damage)"]) }
             for file in opened.keptFiles { logger.warning("\(file.description)") }
-            let checkpoints = opened.startCheckpoints(configuration, logger: logger, fatal: fatal, driver: driver)
+            let relief = LogRelief(
+                limitPages: 4 * Int(configuration.maintenance.logWarningBytes / CheckpointThread.pageBytes), writer: opened.writer,
+                readers: readers, subscriptions: subscriptions)
+            let checkpoints = opened.startCheckpoints(configuration, relief, logger: logger, fatal: fatal, driver: driver)
             logger.info(
                 "node is running",
                 metadata: ["actor": "\(opened.actor)", "address": "\(address)", "generation": "\(opened.generation)"])
@@ -362,11 +365,11 @@ public final class NodeRuntime: Sendable {
 extension WriterThread.Opened {
     /// Starts the thread that moves the log, and lets the writer do what nobody waits for, now that there is somebody to tell.
     fileprivate func startCheckpoints(
-        _ configuration: RuntimeConfiguration, logger: Logger, fatal: OneShot<StoreError>, driver: NodeDriver
+        _ configuration: RuntimeConfiguration, _ relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>, driver: NodeDriver
     ) -> CheckpointThread? {
         guard let checkpointer else { return nil }
         let checkpoints = CheckpointThread(
-            checkpointer, warningBytes: configuration.maintenance.logWarningBytes, logger: logger, fatal: fatal,
+            checkpointer, warningBytes: configuration.maintenance.logWarningBytes, relief: relief, logger: logger, fatal: fatal,
             pace: { [writer] in writer.pace($0) }, finish: { [writer] in writer.finishCheckpoint() })
         writer.beginMaintenance(checkpoints, logger: logger) { changes in
             driver.loop.execute { driver.deliver(.storeChanged(changes)) }

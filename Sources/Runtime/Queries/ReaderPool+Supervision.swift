@@ -59,7 +59,8 @@ extension ReaderPool {
             let (running, expired, isCrowded, isOver) = state.withLock { state -> ([RunningQuery], [RunningQuery], Bool, Bool) in
                 let isBusy = giveWay(&state, now)
                 // Nobody was free since the last look: all threads have long jobs.
-                if state.jobs > 0, state.taken == taken, state.threads.count < bounds.connections { startReading(&state) }
+                let jobs = state.jobs - (state.isPaused ? state.queries.count : 0)
+                if jobs > 0, state.taken == taken, state.threads.count < bounds.connections { startReading(&state) }
                 taken = state.taken
                 let isCrowded = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved
                 endResting(&state, now, patience: isCrowded ? bounds.pressedPatience : bounds.patience)

@@ -78,6 +78,7 @@ extension ReaderPool {
             query.connection?.gate.enter(query.job)
             return .query(query)
         }
+        guard !state.isPaused else { return nil }
         guard state.open.count < bounds.connections - bounds.reserved, !state.queries.isEmpty, let connection = takeConnection(&state),
             let query = state.queries.popFirst()
         else { return nil }
@@ -138,7 +139,8 @@ extension ReaderPool {
         do throws(StoreError) {
             guard try read(query) else { return }
         } catch {
-            failure = error.ofReader
+            // SQLite does not know why it was interrupted.
+            failure = error == .interrupted ? state.withLock { _ in query.verdict } ?? error : error.ofReader
             if case .corrupt = error {
                 // Pages are damaged, which no request can bring about: whoever goes on writing makes it worse.
                 fatal.complete(error)

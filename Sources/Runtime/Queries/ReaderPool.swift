@@ -55,6 +55,8 @@ final class ReaderPool: Sendable {
         var taken: UInt64 = 0
         var supervision = Supervision.none
         var isStopped = false
+        /// No query begins; they wait.
+        var isPaused = false
         /// When the log last said that a query could not read.
         var warned: Instant?
 
@@ -114,10 +116,10 @@ final class ReaderPool: Sendable {
     }
 
     /// Nobody wants the rows of a query any more. Its sink is closed soon, if it is not yet.
-    func cancel(_ query: RunningQuery) {
+    func cancel(_ query: RunningQuery, because reason: StoreError = .interrupted) {
         let (isForgotten, gate) = submit { state -> (Bool, InterruptGate?) in
             guard query.verdict == nil else { return (false, nil) }
-            query.verdict = .interrupted
+            query.verdict = reason
             switch query.place {
             case .waiting:
                 guard let index = state.queries.firstIndex(where: { $0 === query }) else { return (false, nil) }
@@ -133,9 +135,25 @@ final class ReaderPool: Sendable {
             case .ended: return (false, nil)
             }
         }
-        if isForgotten { query.sink.close(.interrupted) }
+        if isForgotten { query.sink.close(reason) }
         gate?.interrupt(query.job)
     }
+
+    /// Lets no query begin, or again. Reads for peers go on.
+    func pause(_ isPaused: Bool) {
+        state.withLockBroadcasting { $0.isPaused = isPaused }
+        submit { _ in }
+    }
+
+    /// Ends the queries that have a connection, and says how many they are.
+    func endOpenQueries(because reason: StoreError) -> Int {
+        let open = state.withLock { $0.open }
+        for query in open { cancel(query, because: reason) }
+        return open.count
+    }
+
+    /// No query has a connection.
+    var isIdle: Bool { state.withLock { $0.open.isEmpty } }
 
     /// The client of a query wants more rows.
     func resume(_ query: RunningQuery) {

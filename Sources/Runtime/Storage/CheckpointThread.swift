@@ -7,7 +7,7 @@ import PatinaStore
 ///
 /// A reader that holds an old snapshot keeps the log from beginning anew: pages that it may still need stay, the log grows, and reading
 /// becomes slower, but nobody waits. It is warned of, and what grew is cut off once the reader is gone. Where it grows because more is
-/// written than the disk takes, the writer is slowed down (`LogPace`).
+/// written than the disk takes, the writer is slowed down (`LogPace`); where readers never let go, they are ended (`LogRelief`).
 final class CheckpointThread: Sendable {
     private enum Request: Sendable {
         case idle, wanted, stop
@@ -24,7 +24,7 @@ final class CheckpointThread: Sendable {
     ///   - finish: called when what is left is little enough for the writer itself.
     ///   - fatal: completed when the storage breaks.
     init(
-        _ checkpointer: Handover<Checkpointer>, warningBytes: Int64, logger: Logger, fatal: OneShot<StoreError>,
+        _ checkpointer: Handover<Checkpointer>, warningBytes: Int64, relief: LogRelief, logger: Logger, fatal: OneShot<StoreError>,
         pace: @escaping @Sendable (Duration) -> Void, finish: @escaping @Sendable () -> Void
     ) {
         startThread(named: "patina-checkpoint") { [self] in
@@ -33,6 +33,7 @@ final class CheckpointThread: Sendable {
             var judge = LogPace(limitPages: warningPages)
             var warnedPages = warningPages
             var failures = CauseLog()
+            var relief = relief
             while true {
                 let isWanted = request.wait { request -> Bool? in
                     switch request {
@@ -46,8 +47,10 @@ final class CheckpointThread: Sendable {
                 guard isWanted else { break }
                 do throws(StoreError) {
                     let began = Instant.now
-                    let outcome = try checkpointer.run()
-                    let verdict = judge.judge(outcome, took: Instant.now - began)
+                    let found = try checkpointer.run()
+                    let took = Instant.now - began
+                    let outcome = try relief.relieve(after: found, checkpointer, logger)
+                    let verdict = judge.judge(outcome, took: took)
                     let reason: Logger.Message
                     switch verdict {
                     case .nearlyMoved:
@@ -81,7 +84,7 @@ final class CheckpointThread: Sendable {
         }
     }
 
-    private static let pageBytes: Int64 = 4_096
+    static let pageBytes: Int64 = 4_096
 
     /// There are many pages to move. Does not wait.
     func want() {

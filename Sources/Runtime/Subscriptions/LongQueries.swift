@@ -10,12 +10,15 @@ final class LongQueries: LongRuns {
         var waiting: [LongRun] = []
         var running: [Running] = []
         var isStopped = false
+        var isPaused = false
     }
 
     private final class Running: Sendable {
         let run: LongRun
         private let cancelled = Atomic(false)
         var isCancelled: Bool { cancelled.load(ordering: .relaxed) }
+        /// It is to let go of its snapshot, and begin anew.
+        let isDisplaced = Atomic(false)
 
         init(_ run: LongRun) { self.run = run }
 
@@ -44,7 +47,7 @@ final class LongQueries: LongRuns {
     }
 
     private static func takeNext(_ state: inout State) -> Running? {
-        guard !state.isStopped, state.running.count < atOnce, !state.waiting.isEmpty else { return nil }
+        guard !state.isStopped, !state.isPaused, state.running.count < atOnce, !state.waiting.isEmpty else { return nil }
         let next = Running(state.waiting.removeFirst())
         state.running.append(next)
         return next
@@ -56,15 +59,32 @@ final class LongQueries: LongRuns {
         while let running = next {
             let began = Instant.now
             let deadline = began + running.run.timeLimit
-            let result = running.run.perform(on: readers) { running.isCancelled || .coarseNow > deadline }
+            var beginsAnew = false
+            let result = running.run.perform(on: readers) {
+                if running.isDisplaced.load(ordering: .relaxed) { beginsAnew = true }
+                return beginsAnew || running.isCancelled || .coarseNow > deadline
+            }
             let took = Instant.now - began
             next = state.withLockBroadcasting { state in
                 state.running.removeAll { $0 === running }
+                if beginsAnew, !running.isCancelled { state.waiting.append(running.run) }
                 return Self.takeNext(&state)
             }
-            if !running.isCancelled { finished(running.run.number, result, took) }
+            if !running.isCancelled, !beginsAnew { finished(running.run.number, result, took) }
         }
     }
+
+    /// Has those that run let go of their snapshots and lets none begin, or all begin anew. Their clients hear later, and miss nothing.
+    func pause(_ isPaused: Bool) {
+        state.withLock { state in
+            state.isPaused = isPaused
+            if isPaused { for running in state.running { running.isDisplaced.store(true, ordering: .relaxed) } }
+        }
+        while let next = state.withLock({ Self.takeNext(&$0) }) { startThread(named: "patina-long") { [self] in perform(next) } }
+    }
+
+    /// None runs.
+    var isIdle: Bool { state.withLock { $0.running.isEmpty } }
 
     func cancel(_ number: UInt64) {
         state.withLock { state in

@@ -20,6 +20,7 @@ final class SubscriptionThread: Sendable {
         var commands: [Command] = []
         var hasChanges = false
         var isStopping = false
+        var longQueries: LongQueries?
         /// What was committed before the snapshot that was opened; with an error when there is none.
         var snapshot: (commits: [CommittedChanges], error: StoreError?)?
     }
@@ -64,6 +65,8 @@ final class SubscriptionThread: Sendable {
             let longQueries = LongQueries(readers) { [state] number, result, took in
                 state.withLockSignalling { $0.commands.append(.finish(number, result, took: took)) }
             }
+            state.withLock { $0.longQueries = longQueries }
+            defer { state.withLock { $0.longQueries = nil } }
             do throws(StoreError) {
                 run(try open(readers, path, limits, longQueries, logger), logger)
                 longQueries.stop(atMost: Self.patience)
@@ -244,6 +247,9 @@ final class SubscriptionThread: Sendable {
         if !isTaken { Self.refuse(command, "the node is on its way down") }
         return { [state] in state.withLockSignalling { $0.commands.append(.leave(id)) } }
     }
+
+    /// Nil while the thread does not run.
+    var longQueries: LongQueries? { state.withLock { $0.longQueries } }
 
     /// Ends all streams and closes the log. False when that takes longer.
     func close(atMost duration: Duration) async -> Bool {

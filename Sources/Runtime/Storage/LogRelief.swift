@@ -1,0 +1,94 @@
+import Glibc
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import PatinaStore
+
+/// Lets a write-ahead log begin anew that readers keep from it for good.
+///
+/// SQLite begins a log anew only at a moment at which nobody reads in it. Where one query begins before the other has ended there is no
+/// such moment, however short each of them is, and the log grows until the disk is full. So the moment is made: those who read end, nobody
+/// begins to, the writer waits, and all pages are moved. Whoever begins after that reads the database alone, and is in nobody's way.
+struct LogRelief: Sendable {
+    /// For so long queries may go on by themselves.
+    private static let grace = Duration.milliseconds(300)
+    /// How long each of readers and writer is waited for, and the writer waits, at most.
+    private static let patience = Duration.seconds(10)
+
+    private enum Hold: Sendable { case wanted, held, released }
+
+    private let limitPages: Int
+    private var nextPages: Int
+    private let writer: WriterThread
+    private let readers: ReaderPool
+    private let subscriptions: SubscriptionThread
+
+    /// - Parameter limitPages: nothing is done about a shorter log.
+    init(limitPages: Int, writer: WriterThread, readers: ReaderPool, subscriptions: SubscriptionThread) {
+        self.limitPages = limitPages
+        nextPages = limitPages
+        self.writer = writer
+        self.readers = readers
+        self.subscriptions = subscriptions
+    }
+
+    /// Does it if the log is long enough, and returns what is left then. On the thread that has the checkpointer.
+    mutating func relieve(
+        after outcome: Checkpointer.Outcome, _ checkpointer: Checkpointer, _ logger: Logger
+    ) throws(StoreError) -> Checkpointer.Outcome {
+        if outcome.logPages < limitPages { nextPages = limitPages }
+        guard outcome.logPages >= nextPages else { return outcome }
+        readers.pause(true)
+        subscriptions.longQueries?.pause(true)
+        let hold = Monitor(Hold.wanted)
+        defer {
+            hold.withLock { $0 = .released }
+            subscriptions.longQueries?.pause(false)
+            readers.pause(false)
+        }
+        _ = Self.wait(atMost: Self.grace) { readers.isIdle }
+        let ended = readers.endOpenQueries(because: Self.reason)
+        let areGone = Self.wait(atMost: Self.patience) { readers.isIdle && subscriptions.longQueries?.isIdle != false }
+        // Most pages are moved while the writer goes on.
+        var left = try checkpointer.run()
+        if areGone, holdWriter(hold) {
+            // Reads for peers and turns of followed queries go on. They are short, but some began before the last page was moved.
+            for _ in 0..<3 {
+                let wasMoved = left.waitingPages == 0
+                usleep(useconds_t(Self.grace.nanoseconds / 1_000))
+                left = try checkpointer.run()
+                if wasMoved, left.waitingPages == 0 { break }
+            }
+        }
+        // It is of no use against another program that reads: then ours are not ended again at once.
+        nextPages = max(limitPages, left.logPages + left.logPages / 4)
+        logger.warning(
+            "the write-ahead log is too long to wait for queries: those that held it back were ended (perf.wal_threshold_mb)",
+            metadata: ["pages": "\(outcome.logPages)", "queries": "\(ended)", "waiting": "\(left.waitingPages)"])
+        return left
+    }
+
+    private static let reason = StoreError.busy(
+        message: "the query kept a very long write-ahead log from beginning anew (perf.wal_threshold_mb): ask again")
+
+    /// False when the writer has something else to do for too long.
+    private func holdWriter(_ hold: Monitor<Hold>) -> Bool {
+        Task { [writer] in
+            try? await writer.request(lane: .control, timeout: nil) { _ in
+                hold.withLock { if $0 == .wanted { $0 = .held } }
+                _ = Self.wait(atMost: Self.patience) { hold.withLock { $0 == .released } }
+            }
+        }
+        return Self.wait(atMost: Self.patience) { hold.withLock { $0 == .held } }
+    }
+
+    /// False when it has not come true. Looking now and then will do for what happens once in a gigabyte.
+    private static func wait(atMost duration: Duration, until isTrue: () -> Bool) -> Bool {
+        let deadline = Instant.now + duration
+        while !isTrue() {
+            guard Instant.now < deadline else { return false }
+            usleep(5_000)
+        }
+        return true
+    }
+}

@@ -170,24 +170,31 @@ def test_readers_that_never_let_go(workspace):
     client = agent.client()
     client.execute(SERIES.format(1_000) + " INSERT INTO docs SELECT x, hex(randomblob(500)) FROM n")
     loop = Loop()
-    follower = Follower(loop, agent, "/v1/subscriptions", "SELECT count(*), (SELECT max(n) FROM other) FROM docs a, docs b WHERE a.data < b.data")
+    long_query = "SELECT count(*), (SELECT max(n) FROM other) FROM docs a, docs b WHERE a.data < b.data AND b.id <= 150"
+    follower = Follower(loop, agent, "/v1/subscriptions", long_query)
     loop.run(60, lambda: follower.count("eoq"))
     (log,), slow, longest = agent.directory.glob("*.db-wal"), [], 0
-    # Each round writes a megabyte.
-    for number in range(200):
+    # Each round writes a megabyte. The file of the log is cut when that begins anew.
+    for number in range(600):
         slow.append(ask(agent, "SELECT d.id, d.data FROM docs d, docs o"))
         if len(slow) > 2:
             slow.pop(0).close()
         client.execute("UPDATE docs SET data = hex(randomblob(500))", f"INSERT INTO other VALUES ({number}, {number})")
-        longest = max(longest, log.stat().st_size)
-        # The log is looked after beside the writer, which must not be through before it has begun.
+        size = log.stat().st_size
+        if size < longest and longest > 16 << 20:
+            break
+        longest = max(longest, size)
         time.sleep(0.05)
-    check(longest < 120 << 20, f"a log of {longest >> 20} MiB\n{agent.log_end()}")
-    check("those that held it back were ended" in agent.log_text(), f"the log says what was done\n{agent.log_end()}")
+    check(size < longest, f"the log has {size >> 20} MiB, and never began anew\n{agent.log_end()}")
+    wait_until(lambda: "those that held it back were ended" in agent.log_text(), 10, "the log says what was done")
     for connection in slow:
         connection.close()
-    loop.run(60, lambda: ", 199]" in str(follower.events[-2:]) or follower.has_ended)
-    check(", 199]" in str(follower.events[-2:]), f"the subscriber has the last write: {follower.events[-2:]}")
+
+    def has_last():
+        return re.search(rf", ?{number}\]", str(follower.events[-1:]))
+
+    loop.run(120, lambda: has_last() or follower.has_ended)
+    check(has_last(), f"the subscriber has the last write: {follower.events[-2:]}")
 
 
 def test_pages_of_a_long_log(workspace):

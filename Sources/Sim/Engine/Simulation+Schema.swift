@@ -15,8 +15,9 @@ extension Simulation {
             // Whoever rolls the schema out is told, makes room, and does it again.
             host.lacksRoomForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
             if host.lacksRoomForSchema { return }
+            // A process that ends with its disk gets the schema at its next start.
+            if storeFailed(at: host, "\(error)", failure: error.isFatal ? error : nil) { return }
             storeFailures.append("node:\(host.index) at \(clock.now): the schema cannot be changed: \(error)")
-            referee.occurred(.storeFailed, at: host, in: self, ": \(error)")
         }
         scheduleUpkeep(of: host)
         scheduleTurn(at: host)
@@ -24,8 +25,10 @@ extension Simulation {
 
     /// Gives a store that was just opened the schema of its machine, and lets it finish what an earlier process left.
     func applySchema(to store: Store, of host: Host) throws(StoreError) {
-        // A copy of the template has the first one.
-        if scenario.hasDisks, host.life == 0 || host.schemaChange == nil { _ = try store.applySchema(scenario.schema) }
+        // A copy of the template has the first one. A backup may have a later one than the machine that it is put back to.
+        if scenario.hasDisks, host.life == 0 || host.schemaChange == nil {
+            _ = try store.applySchema(scenario.schema, allowDestructive: changesSchemas)
+        }
         if let change = host.schemaChange { _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive) }
         noteSchema(of: store, at: host)
         while store.needsUpkeep { _ = try store.upkeep() }

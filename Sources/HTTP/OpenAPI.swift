@@ -38,8 +38,14 @@ enum OpenAPI {
 
     /// By its name among the components.
     enum Answer: String {
-        case transaction = "Transaction", lines = "Lines", counts = "Counts", health = "Health", ready = "Ready"
-        case refused = "Refused", failed = "Failed", later = "Later"
+        case transaction = "Transaction"
+        case lines = "Lines"
+        case counts = "Counts"
+        case health = "Health"
+        case ready = "Ready"
+        case refused = "Refused"
+        case failed = "Failed"
+        case later = "Later"
     }
 
     /// By status. Every operation may refuse besides.

@@ -15,7 +15,7 @@ BUILD_RELEASE := build -c release --static-swift-stdlib --product patina
 BUILD_BUDGET := build -c release --static-swift-stdlib --product budget
 # Tests that wait for sockets and threads. Beside whole simulations, which keep every core busy for minutes, they would wait in vain.
 WAITING := ^(RuntimeTests|WebTests|HTTPTests|ClientTests|AgentTests|LiveTests)\.
-# A test that hangs ends the run, and Swift says where each thread stands. Several times what the slowest machine takes.
+# A test that hangs ends the run, and Swift says where each thread stands. The limits are twice what a slow machine takes, or more.
 WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foreground --verbose --signal=QUIT --kill-after=2m
 # Those of every client library, whether or not another fails.
 TEST_CLIENTS = failed=; for test in clients/*/test.sh; do PATINA="$(abspath $(RELEASE))" "$$test" || failed=yes; done; [ -z "$$failed" ]

@@ -13,8 +13,8 @@ TESTS := .build/debug/patinaPackageTests.xctest --testing-library swift-testing
 BUILD_RELEASE := build -c release --static-swift-stdlib --product patina
 # Of the same modules, which are built once for both.
 BUILD_BUDGET := build -c release --static-swift-stdlib --product budget
-# Tests that wait for sockets and threads. Beside whole simulations, which keep every core busy for minutes, they would wait in vain.
-WAITING := ^(RuntimeTests|WebTests|HTTPTests|ClientTests|AgentTests|LiveTests)\.
+# Tests that wait for sockets, threads and processes. Beside whole simulations, which keep every core busy for minutes, they would wait in vain.
+WAITING := ^(IO|Logging|Runtime|Web|HTTP|Client|Templates|Services|Consul|Agent|Live)Tests\.
 # A test that hangs ends the run, and Swift says where each thread stands. The limits are twice what a slow machine takes, or more.
 WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foreground --verbose --signal=QUIT --kill-after=2m
 # Those of every client library, whether or not another fails.

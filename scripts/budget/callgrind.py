@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 import tempfile
+from collections.abc import Iterable, Mapping, Sequence
 
 # The C library picks its string functions by the processor. Without these features every one gets the same, and so the same counts. What it
 # copies past the caches depends on their size.
@@ -20,7 +21,7 @@ ENVIRONMENT = {
 ALLOCATING = re.compile(r"(__libc_|__)?(malloc|calloc|realloc|memalign|posix_memalign|aligned_alloc|valloc)")
 
 
-def run(command):
+def run(command: Sequence[str | os.PathLike[str]]) -> str:
     """What a program prints, in the environment in which callgrind counts too."""
     done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True)
     if done.returncode != 0:
@@ -28,7 +29,7 @@ def run(command):
     return done.stdout
 
 
-def count(command):
+def count(command: Sequence[str | os.PathLike[str]]) -> tuple[str, "Profile"]:
     """Runs a program that says itself when to count: its output and its profile."""
     with tempfile.TemporaryDirectory(prefix="budget-") as directory:
         out = f"{directory}/profile"
@@ -40,19 +41,19 @@ def count(command):
 class Profile:
     """Instructions by function, and who called whom how often; functions as the linker names them."""
 
-    def __init__(self, lines):
+    def __init__(self, lines: Iterable[str]) -> None:
         self.own = collections.Counter()
         self.calls = collections.defaultdict(collections.Counter)
         names, objects = {}, {}
 
-        def name(text, place):
+        def name(text: str, place: str | None) -> str:
             number, _, rest = text.partition(" ")
             if rest:
                 # A function within itself has a mark of its own. One without a name has its address, which is another in each build.
                 names[number] = f"others of {place}" if rest.startswith("0x") else rest.split("'")[0]
             return names[number]
 
-        def library(text):
+        def library(text: str) -> str:
             number, _, rest = text.partition(" ")
             if rest:
                 objects[number] = rest.rsplit("/", 1)[-1]
@@ -78,13 +79,14 @@ class Profile:
                 is_call = True
 
     @property
-    def instructions(self):
+    def instructions(self) -> int:
         return sum(self.own.values())
 
-    def allocations(self):
+    def allocations(self) -> Mapping[str, float]:
         """How often each function of the project has memory allocated, itself or by what it calls of others: libraries and generic code.
 
-        Those others share what they allocate among their callers by the number of calls, which is right as long as each call takes the same.
+        Those others share what they allocate among their callers by the number of calls, which is right as long as each call takes the
+        same.
         """
         pending = collections.Counter()
         for function, callers in self.calls.items():
@@ -110,16 +112,16 @@ class Profile:
         return found
 
 
-def is_own(function):
+def is_own(function: str) -> bool:
     """A function of a module of this package."""
     return re.match(r"\$s\d+(Patina|budget)", function) is not None
 
 
-def readable(functions):
+def readable(functions: Iterable[str]) -> dict[str, str]:
     """Their names as people write them, without the file where private ones stand."""
     functions = list(functions)
     done = subprocess.run(
         ["swift", "demangle", "--simplified", "--compact"], input="\n".join(functions) + "\n", capture_output=True, text=True, check=True)
     lines = done.stdout.splitlines()
     assert len(lines) == len(functions), "swift demangle answers with another number of lines"
-    return dict(zip(functions, lines))
+    return dict(zip(functions, lines, strict=False))

@@ -1,6 +1,9 @@
 """What pieces of work cost, and what of it is over a budget."""
 
 import collections
+import pathlib
+from collections.abc import Mapping, Sequence
+from typing import Literal, Required, TypedDict
 
 import callgrind
 
@@ -14,7 +17,19 @@ LEAST_SHARE = 1
 NAMED = 8
 
 
-def measure(program, name, kind, unit, options=()):
+class Figures(TypedDict, total=False):
+    """What one piece of work costs: `bytes`, or all the others."""
+
+    unit: Required[str]
+    bytes: int
+    units: int
+    instructions: int
+    allocations: float
+    functions: dict[str, float]
+    allocating: dict[str, float]
+
+
+def measure(program: pathlib.Path, name: str, kind: str, unit: str, options: Sequence[str] = ()) -> Figures:
     """The figures of one piece of work."""
     if kind == "bytes":
         return {"unit": unit, "bytes": int(callgrind.run([program, name]))}
@@ -29,7 +44,7 @@ def measure(program, name, kind, unit, options=()):
     }
 
 
-def by_name(names, values):
+def by_name(names: Mapping[str, str], values: Mapping[str, float]) -> dict[str, float]:
     """By readable name. Several functions may have the same."""
     result = collections.Counter()
     for function, value in values.items():
@@ -37,7 +52,7 @@ def by_name(names, values):
     return {name: round(value, 2) for name, value in sorted(result.items())}
 
 
-def excess(name, budget, found):
+def excess(name: str, budget: Figures, found: Figures) -> list[str]:
     """What a piece of work takes too much of, in lines for people; none when it keeps its budget."""
     lines = []
     for figure in ("instructions", "bytes"):
@@ -51,7 +66,7 @@ def excess(name, budget, found):
     return lines
 
 
-def grown(budget, found, figure, what):
+def grown(budget: Figures, found: Figures, figure: Literal["functions", "allocating"], what: str) -> list[str]:
     """The functions that grew most."""
     more = {function: round(value - budget.get(figure, {}).get(function, 0), 2) for function, value in found.get(figure, {}).items()}
     most = sorted((-value, function) for function, value in more.items() if value > 0)[:NAMED]

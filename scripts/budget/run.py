@@ -14,12 +14,12 @@ import subprocess
 import sys
 
 import callgrind
-from figures import excess, measure
+from figures import Figures, excess, measure
 
 FIGURES = pathlib.Path(__file__).resolve().parents[2] / "Tests" / "Budget" / "figures.json"
 
 
-def line(name, budget, found):
+def line(name: str, budget: Figures, found: Figures) -> str:
     """One line of the table."""
     figure = "bytes" if "bytes" in found else "instructions"
     change = f"{100 * found[figure] / budget[figure] - 100:+.2f}%"
@@ -27,11 +27,12 @@ def line(name, budget, found):
     return f"{name:20} {found[figure]:15,} {figure:12} {change:>8}  {rest}"
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--program", default=".build/release/budget", help="the executable of Tests/Budget, a release build")
     parser.add_argument("--write", action="store_true", help="make the figures of this build the budget")
-    parser.add_argument("--one-more-allocation", action="store_true", help="add a needless allocation to each unit of work, to see it found")
+    parser.add_argument("--one-more-allocation", action="store_true",
+                        help="add a needless allocation to each unit of work, to see it found")
     parser.add_argument("names", nargs="*", help="only work whose name contains one of these")
     arguments = parser.parse_args()
     program = pathlib.Path(arguments.program).resolve()
@@ -44,7 +45,7 @@ def main():
 
     found, over = {}, []
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for (name, *_), figures in zip(chosen, pool.map(lambda each: measure(program, *each, options), chosen)):
+        for (name, *_), figures in zip(chosen, pool.map(lambda each: measure(program, *each, options), chosen), strict=False):
             found[name] = figures
             print(line(name, budget.get(name, figures), figures), flush=True)
             over += excess(name, budget[name], figures) if name in budget else [f"{name}: it has no budget yet"]

@@ -1,14 +1,15 @@
 """Which address an agent tells others, on a machine of its own whose network changes while it runs."""
 
 import os
+from collections.abc import Iterable
 
-from harness import Agent, run, wait_until
+from harness import Agent, Workspace, run, wait_until
 
 SECONDS = 60
 TOLD = "telling others another address of this machine"
 
 
-def machine(workspace, socket, addresses, bootstrap=""):
+def machine(workspace: Workspace, socket: str, addresses: Iterable[str], bootstrap: str = "") -> Agent | None:
     """An agent that listens on `socket`, with a loopback and one network card; None where only root could make that."""
     if os.geteuid() != 0:
         return print("    not tried: only root can make a machine of its own")
@@ -26,14 +27,14 @@ def machine(workspace, socket, addresses, bootstrap=""):
     return agent
 
 
-def wait_for_address(agent, address):
-    def is_told():
+def wait_for_address(agent: Agent, address: str) -> None:
+    def is_told() -> bool:
         return any(TOLD in line and f"address={address}:{agent.gossip_port}" in line for line in agent.log_text().splitlines())
 
     wait_until(is_told, 30, f"others are told {address}\n{agent.log_end()}")
 
 
-def test_a_machine_that_gets_another(workspace):
+def test_a_machine_that_gets_another(workspace: Workspace) -> None:
     """Who is alone when the address changes tells the new one by itself."""
     agent = machine(workspace, "0.0.0.0", ["10.77.0.7/24"])
     if not agent:
@@ -43,7 +44,7 @@ def test_a_machine_that_gets_another(workspace):
     wait_for_address(agent, "10.77.0.8")
 
 
-def test_a_name_that_is_known_late(workspace):
+def test_a_name_that_is_known_late(workspace: Workspace) -> None:
     """A host with two address families tells that of the bootstrap host, also when its name is resolved after the start."""
     agent = machine(workspace, "[::]", ["10.77.0.7/24", "fd77::7/64"], '"seed.internal:4001"')
     if not agent:

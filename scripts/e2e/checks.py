@@ -5,12 +5,15 @@ import errno
 import http.client
 import http.server
 import json
+import pathlib
 import socket
 import ssl
 import subprocess
 import threading
+from collections.abc import Iterator, Mapping
+from typing import Self
 
-from harness import Failure, check_equal, run, wait_until
+from harness import Failure, Workspace, check_equal, run, wait_until
 from services import Finder
 
 # gRPC's own server for Python. The messages have one field each, so that no generated code is needed.
@@ -39,7 +42,7 @@ class Website(http.server.BaseHTTPRequestHandler):
 
     protocol_version = "HTTP/1.1"
 
-    def do_GET(self):
+    def do_GET(self) -> None:
         if self.path == "/health":
             self.answer(301, b"", location="/health/")
         elif self.path == "/large":
@@ -62,7 +65,7 @@ class Website(http.server.BaseHTTPRequestHandler):
         else:
             self.answer(200, b"fine")
 
-    def answer(self, status, body, **headers):
+    def answer(self, status: int, body: bytes, **headers: str) -> None:
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name, value)
@@ -70,14 +73,14 @@ class Website(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         pass
 
 
 class Server(http.server.ThreadingHTTPServer):
     daemon_threads = True
 
-    def __init__(self, host="127.0.0.1", certificate=None):
+    def __init__(self, host: str = "127.0.0.1", certificate: tuple[pathlib.Path, pathlib.Path] | None = None) -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
         while True:
             super().__init__((host, 0), Website)
@@ -98,7 +101,7 @@ class Server(http.server.ThreadingHTTPServer):
             self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
-    def stop_listening(self):
+    def stop_listening(self) -> None:
         """Refuses everybody from now on, and keeps the port."""
         self.shutdown()
         self.socket.close()
@@ -106,21 +109,21 @@ class Server(http.server.ThreadingHTTPServer):
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.socket.bind(self.server_address)
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.ending.set()
         self.shutdown()
         self.server_close()
         self.other.close()
 
-    def handle_error(self, request, client_address):
+    def handle_error(self, request: socket.socket, client_address: tuple[str, int] | tuple[str, int, int, int]) -> None:
         pass
 
 
 @contextlib.contextmanager
-def grpc_server(workspace, certificate, key):
+def grpc_server(workspace: Workspace, certificate: pathlib.Path, key: pathlib.Path) -> Iterator[list[int]]:
     """The ports, in the clear and over TLS."""
     python = workspace.root / ".venv" / "bin" / "python3"
     process = subprocess.Popen([python, "-c", GRPC_SERVER, key, certificate], stdout=subprocess.PIPE, text=True)
@@ -131,11 +134,11 @@ def grpc_server(workspace, certificate, key):
         process.wait()
 
 
-def test_kinds(workspace):
+def test_kinds(workspace: Workspace) -> None:
     """HTTP, HTTPS, TCP, gRPC, HTTP/2 and aliases: what Consul's documentation says of them holds for servers that are not ours."""
     certificate, key = workspace.directory / "own.pem", workspace.directory / "own.key"
-    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=other.example",
-         "-keyout", key, "-out", certificate])
+    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
+         "-subj", "/CN=other.example", "-keyout", key, "-out", certificate])
     agent = Finder(workspace, "hub").start().find()
     with Server() as web, Server("::1") as other, Server(certificate=(certificate, key)) as secure, \
             grpc_server(workspace, certificate, key) as (grpc, secure_grpc):
@@ -172,12 +175,12 @@ def test_kinds(workspace):
                 refused[name] = text
         check_equal(refused, {}, "definitions that were refused")
 
-        def wrong():
+        def wrong() -> dict[str, tuple[str, str] | None]:
             found = {entry["ServiceID"]: (entry["Status"], entry["Output"]) for entry in agent.ask("agent/checks")[0].values()}
             return {name: found.get(name) for name, (_, status, text) in expected.items()
                     if name not in found or found[name][0] != status or status != "passing" and text not in found[name][1]}
 
-        def settle(what):
+        def settle(what: str) -> None:
             with contextlib.suppress(Failure):
                 wait_until(lambda: not wrong(), 20, what, pause=0.3)
             check_equal(wrong(), {}, what)
@@ -191,7 +194,7 @@ def test_kinds(workspace):
         settle("checks that do not miss a server that is gone")
 
 
-def register(agent, definition):
+def register(agent: Finder, definition: Mapping[str, object]) -> tuple[int, str]:
     connection = http.client.HTTPConnection("127.0.0.1", agent.consul_port, timeout=10)
     try:
         connection.request("PUT", "/v1/agent/service/register", json.dumps(definition))
@@ -201,7 +204,7 @@ def register(agent, definition):
         connection.close()
 
 
-def test_refused_kinds(workspace):
+def test_refused_kinds(workspace: Workspace) -> None:
     """A check that cannot be made is refused by name, with what to do instead; commands are refused however they are written."""
     agent = Finder(workspace, "hub").start().find()
     for definition, reason in (

@@ -7,28 +7,29 @@ import resource
 import shutil
 import sqlite3
 import stat
+from collections.abc import Iterable
 
-from harness import Agent, check, check_equal, run, wait_until
+from harness import Agent, Workspace, check, check_equal, run, wait_until
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, v TEXT);"
 
 
-def insert(agent, rows):
+def insert(agent: Agent, rows: Iterable[int]) -> None:
     client = agent.client()
     for row in rows:
         client.execute(["INSERT INTO t VALUES (?, hex(randomblob(1000)))", [row]])
     client.close()
 
 
-def beside(agent, suffix):
+def beside(agent: Agent, suffix: str) -> pathlib.Path:
     return pathlib.Path(f"{agent.database}{suffix}")
 
 
-def problems(agent):
+def problems(agent: Agent) -> list[str]:
     return agent.client().request("GET", "/v1/status").json["problems"]
 
 
-def test_other_programs_move_the_log(workspace):
+def test_other_programs_move_the_log(workspace: Workspace) -> None:
     """The `sqlite3` shell and a program that stays open checkpoint, VACUUM and ANALYZE beside the agent, which is killed each time."""
     agent = Agent(workspace, "node-1", schema=SCHEMA).start()
     insert(agent, range(1, 201))
@@ -54,8 +55,9 @@ def test_other_programs_move_the_log(workspace):
     check("sound" in agent.cli("db", "check", agent.database).stdout, "the database is sound")
 
 
-def test_a_log_that_is_lost_under_the_agent(workspace):
-    """Its log is deleted, moved or emptied while it runs. The agent notices it within seconds and ends; all rows are there after a start."""
+def test_a_log_that_is_lost_under_the_agent(workspace: Workspace) -> None:
+    """Its log is deleted, moved or emptied while it runs. The agent notices it within seconds and ends; all rows are there after a start.
+    """
     agent = Agent(workspace, "node-1", schema=SCHEMA).start()
     harms = {
         "deleted log": lambda: beside(agent, "-wal").unlink(),
@@ -81,7 +83,7 @@ def test_a_log_that_is_lost_under_the_agent(workspace):
         check_equal(agent.client().request("GET", "/v1/status").json["actor"], actor, f"{name}: who it is")
 
 
-def test_no_empty_database_beside_a_saved_one(workspace):
+def test_no_empty_database_beside_a_saved_one(workspace: Workspace) -> None:
     """The database was deleted, and the agent is started again as systemd does it: it says where everything is, and does not begin anew."""
     agent = Agent(workspace, "node-1", schema=SCHEMA).start()
     insert(agent, range(20))
@@ -98,7 +100,7 @@ def test_no_empty_database_beside_a_saved_one(workspace):
     check_equal(problems(agent), [f for f in problems(agent) if "-wal.saved-" in f], "and not when it is gone")
 
 
-def test_other_users_neither_read_nor_lock(workspace):
+def test_other_users_neither_read_nor_lock(workspace: Workspace) -> None:
     """Somebody without any right on the host can open no file that the agent made, and so cannot lock one."""
     agent = Agent(workspace, "node-1", schema=SCHEMA).start()
     insert(agent, range(3))
@@ -109,7 +111,7 @@ def test_other_users_neither_read_nor_lock(workspace):
         check(not file.stat().st_mode & stat.S_IRWXO, f"{file.name} is open to everybody: {file.stat().st_mode:o}")
 
 
-def test_an_index_on_a_table_larger_than_the_memory(workspace):
+def test_an_index_on_a_table_larger_than_the_memory(workspace: Workspace) -> None:
     """A schema with a new index and a new default is applied at the start, with less memory than the table has."""
     agent = Agent(workspace, "node-1", schema="CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, n INTEGER, v TEXT);").start()
     for turn in range(3):
@@ -131,7 +133,7 @@ def test_an_index_on_a_table_larger_than_the_memory(workspace):
     check_equal(count, 120_000, "rows by the new index")
 
 
-def test_a_disk_that_the_agent_has_filled(workspace):
+def test_a_disk_that_the_agent_has_filled(workspace: Workspace) -> None:
     """Clients write until the disk is full, and do so again after each start. The agent starts every time, with all that it took.
 
     A kill may bring back the last refused row: SQLite can find the disk full after the row stands in the log, and then

@@ -1,17 +1,22 @@
-"""Calls everything that py-consul has: what is offered works, and of the rest each call fails and says why. Run with the port of an agent."""
+"""Calls everything that py-consul has: what is offered works, and of the rest each call fails and says why.
+
+Run with the port of an agent.
+"""
 
 import inspect
 import sys
+from collections.abc import Callable, Iterator
 
 import consul
 
 c = consul.Consul(port=int(sys.argv[1]))
 
 
-def registered():
+def registered() -> bool:
     ttl = consul.Check.ttl("1h")
     arguments = {"service_id": "web-1", "port": 80, "tags": ["blue"], "meta": {"version": "2"}, "check": ttl}
-    shown = {"enable_tag_override": True, "weights": {"Passing": 5, "Warning": 1}, "tagged_addresses": {"lan": {"address": "10.0.0.7", "port": 81}}}
+    shown = {"enable_tag_override": True, "weights": {"Passing": 5, "Warning": 1},
+             "tagged_addresses": {"lan": {"address": "10.0.0.7", "port": 81}}}
     for _ in range(2):
         assert c.agent.service.register("web", **arguments, **shown)
         assert c.agent.check.ttl_pass("service:web-1", "fine") or c.agent.checks()["service:web-1"]["Status"] == "passing"
@@ -30,9 +35,11 @@ OFFERED = {
     "agent.service.register": registered,
     "agent.services": lambda: "web-1" in c.agent.services(),
     "agent.service_definition": lambda: c.agent.service_definition("web-1")["Port"] == 80,
-    "agent.service.maintenance": lambda: c.agent.service.maintenance("web-1", "true", "disk") and c.agent.service.maintenance("web-1", "false"),
+    "agent.service.maintenance": lambda: (
+        c.agent.service.maintenance("web-1", "true", "disk") and c.agent.service.maintenance("web-1", "false")),
     "agent.maintenance": lambda: c.agent.maintenance("true", "disk") and c.agent.maintenance("false"),
-    "agent.check.register": lambda: c.agent.check.register("room", consul.Check.ttl("1h"), check_id="r", notes="of the disk", service_id="web-1"),
+    "agent.check.register": lambda: c.agent.check.register(
+        "room", consul.Check.ttl("1h"), check_id="r", notes="of the disk", service_id="web-1"),
     "agent.checks": lambda: c.agent.checks()["r"]["Notes"] == "of the disk" and c.agent.checks()["r"]["Type"] == "ttl",
     "agent.check.ttl_warn": lambda: c.agent.check.ttl_warn("r", "little"),
     "agent.check.ttl_fail": lambda: c.agent.check.ttl_fail("r", "none"),
@@ -50,7 +57,8 @@ OFFERED = {
     "catalog.service": lambda: c.catalog.service("web", tag="blue")[1][0]["ServicePort"] == 80,
     "catalog.connect": lambda: c.catalog.connect("web")[1] == [],
     "catalog.register": lambda: c.catalog.register(
-        "db1", "10.0.0.9", service={"service": "db", "id": "db-1", "port": 5432}, check={"name": "up", "status": "passing", "service_id": "db-1"}),
+        "db1", "10.0.0.9", service={"service": "db", "id": "db-1", "port": 5432},
+        check={"name": "up", "status": "passing", "service_id": "db-1"}),
     "catalog.deregister": lambda: c.catalog.deregister("db1"),
     "status.leader": lambda: c.status.leader(),
     "status.peers": lambda: c.status.peers(),
@@ -64,7 +72,7 @@ OFFERED = {
 }
 
 
-def calls(part, path=()):
+def calls(part: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, Callable[..., object]]]:
     for name in sorted(dir(part)):
         value = getattr(part, name)
         if name.startswith("_") or name in ("http", "agent") and path:
@@ -75,7 +83,7 @@ def calls(part, path=()):
             yield from calls(value, (*path, name))
 
 
-def needed(call):
+def needed(call: Callable[..., object]) -> dict[str, object]:
     """Something for each argument that has to be there."""
     kinds = {"dict": {}, "dict[str, Any]": {}, "bytes": b"x", "bool": True}
     return {name: kinds.get(parameter.annotation, "x") for name, parameter in inspect.signature(call).parameters.items()
@@ -90,7 +98,7 @@ for name, call in OFFERED.items():
     try:
         if not call():
             wrong.append(f"{name}: what it gives is not right")
-    except Exception as error:  # noqa: BLE001
+    except Exception as error:
         wrong.append(f"{name}: {type(error).__name__} {error}")
 refused = 0
 for name, call in everything.items():
@@ -104,7 +112,7 @@ for name, call in everything.items():
         refused += 1
         if "Patina" not in str(error):
             wrong.append(f"{name}: {error}")
-    except Exception as error:  # noqa: BLE001
+    except Exception as error:
         wrong.append(f"{name}: {type(error).__name__} {error}")
 print(f"{len(OFFERED)} calls are offered, {refused} are refused")
 if wrong:

@@ -8,7 +8,7 @@ import re
 import socket
 import time
 
-from harness import Agent, check, check_equal, wait_until
+from harness import Agent, Workspace, check, check_equal, wait_until
 from streams import Loop, Stream, request
 
 TABLES = "CREATE TABLE docs (id INTEGER PRIMARY KEY NOT NULL, data TEXT); CREATE TABLE other (id INTEGER PRIMARY KEY NOT NULL, n INTEGER);"
@@ -18,28 +18,28 @@ SERIES = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x
 class Follower:
     """A stream, and everything that it said."""
 
-    def __init__(self, loop, agent, path, body=None, method="POST"):
+    def __init__(self, loop: Loop, agent: Agent, path: str, body: str | None = None, method: str = "POST") -> None:
         self.events, self.has_ended = [], False
         self.stream = Stream(loop, agent.api_port, request(path, body, method), self.take, self.end)
 
-    def take(self, stream, lines):
+    def take(self, stream: Stream, lines: list[bytes]) -> None:
         self.events += [json.loads(line) if line.startswith(b"{") else line.decode() for line in lines if line]
 
-    def end(self, stream):
+    def end(self, stream: Stream) -> None:
         self.has_ended = True
 
-    def count(self, kind):
+    def count(self, kind: str) -> int:
         return sum(kind in event for event in self.events)
 
 
-def ask(agent, body):
+def ask(agent: Agent, body: str) -> socket.socket:
     """A query whose answer nobody reads."""
     connection = socket.create_connection(("127.0.0.1", agent.api_port), timeout=20)
     connection.sendall(request("/v1/queries", body))
     return connection
 
 
-def test_followed_queries_that_fail(workspace):
+def test_followed_queries_that_fail(workspace: Workspace) -> None:
     """A row that one followed query cannot judge, and one that takes for ever, end these alone; others hear of their changes meanwhile."""
     agent, loop = Agent(workspace, "agent", schema=TABLES).start(), Loop()
     client = agent.client()
@@ -62,7 +62,7 @@ def test_followed_queries_that_fail(workspace):
     agent.check_alive("afterwards")
 
 
-def test_sorts_have_a_bound(workspace):
+def test_sorts_have_a_bound(workspace: Workspace) -> None:
     """A sort that does not fit into its place on the disk is refused with the reason, and the next one has the room again."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\ntemporary_mb = 32\n").start()
     client = agent.client()
@@ -74,7 +74,7 @@ def test_sorts_have_a_bound(workspace):
     agent.check_alive("afterwards")
 
 
-def test_scattered_updates(workspace):
+def test_scattered_updates(workspace: Workspace) -> None:
     """A statement that changes more pages than there is memory for takes longer, and is no error."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nmemory_mb = 16\n").start()
     client = agent.client(timeout=100)
@@ -86,7 +86,7 @@ def test_scattered_updates(workspace):
     agent.check_alive("afterwards")
 
 
-def test_statements_that_grow(workspace):
+def test_statements_that_grow(workspace: Workspace) -> None:
     """A short text that becomes a statement of gigabytes is refused, in a transaction and as a followed query."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nmemory_mb = 64\n").start()
     parts = ", ".join(f"c{i} AS (SELECT a.x FROM c{i - 1} a, c{i - 1} b)" for i in range(1, 22))
@@ -101,14 +101,14 @@ def test_statements_that_grow(workspace):
     agent.check_alive("afterwards")
 
 
-def test_a_hungry_followed_query(workspace):
+def test_a_hungry_followed_query(workspace: Workspace) -> None:
     """What a followed query needs while it runs counts as that of others does, so that the agent stays small."""
     agent, loop = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nmemory_mb = 64\ntemporary_mb = 64\n").start(), Loop()
     agent.client().execute(SERIES.format(1_000) + " INSERT INTO docs SELECT x, hex(randomblob(300)) FROM n")
     follower = Follower(loop, agent, "/v1/subscriptions", "SELECT count(DISTINCT a.data || b.id) FROM docs a, docs b")
     largest = 0
 
-    def has_ended():
+    def has_ended() -> bool:
         nonlocal largest
         largest = max(largest, agent.resident_bytes("RssAnon"))
         return follower.has_ended
@@ -118,7 +118,7 @@ def test_a_hungry_followed_query(workspace):
     agent.check_alive("afterwards")
 
 
-def test_few_descriptors(workspace):
+def test_few_descriptors(workspace: Workspace) -> None:
     """With 1,024 descriptors, most of them taken by idle clients, many slow queries end nobody but themselves."""
     agent = Agent(workspace, "agent", schema=TABLES)
     agent.prefix = ["prlimit", "--nofile=1024:1024"]
@@ -140,7 +140,7 @@ def test_few_descriptors(workspace):
     check_equal(agent.client().scalar("SELECT 42"), 42, "a new client")
 
 
-def test_idle_connections_give_way(workspace):
+def test_idle_connections_give_way(workspace: Workspace) -> None:
     """A program that opens connections and forgets them locks nobody out, and costs a subscriber nothing."""
     agent = Agent(workspace, "agent", schema=TABLES)
     agent.prefix = ["prlimit", "--nofile=256:256"]
@@ -151,7 +151,7 @@ def test_idle_connections_give_way(workspace):
     held = [socket.create_connection(("127.0.0.1", agent.api_port), timeout=10) for _ in range(130)]
     wait_until(lambda: "connections are turned away" in agent.log_text(), 10, "all descriptors are taken")
 
-    def is_served():
+    def is_served() -> bool:
         with contextlib.suppress(OSError, http.client.HTTPException):
             return agent.client().transact(["INSERT OR IGNORE INTO docs (id) VALUES (1)"]).status == 200
         return False
@@ -164,7 +164,7 @@ def test_idle_connections_give_way(workspace):
         connection.close()
 
 
-def test_readers_that_never_let_go(workspace):
+def test_readers_that_never_let_go(workspace: Workspace) -> None:
     """Slow clients that take turns do not let the write-ahead log grow for ever. A subscriber misses nothing."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nwal_threshold_mb = 1\n").start()
     client = agent.client()
@@ -190,14 +190,14 @@ def test_readers_that_never_let_go(workspace):
     for connection in slow:
         connection.close()
 
-    def has_last():
+    def has_last() -> re.Match[str] | None:
         return re.search(rf", ?{number}\]", str(follower.events[-1:]))
 
     loop.run(120, lambda: has_last() or follower.has_ended)
     check(has_last(), f"the subscriber has the last write: {follower.events[-2:]}")
 
 
-def test_pages_of_a_long_log(workspace):
+def test_pages_of_a_long_log(workspace: Workspace) -> None:
     """While a slow client holds the log back, what others read of it is no memory of their queries."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\nmemory_mb = 16\n").start()
     client = agent.client()
@@ -206,7 +206,8 @@ def test_pages_of_a_long_log(workspace):
     check_equal(client.scalar("SELECT count(*) FROM docs"), 2_000, "rows")
     for number in range(1, 7):
         client.execute(SERIES.format(2_000) + f" INSERT INTO docs SELECT {number} * 10000 + x, hex(randomblob(1000)) FROM n")
-    others = [ask(agent, "SELECT d.data, o.data FROM docs d, docs o WHERE d.id > 0 ORDER BY d.id DESC, o.id DESC LIMIT 9999999") for _ in range(2)]
+    others = [ask(agent, "SELECT d.data, o.data FROM docs d, docs o WHERE d.id > 0 ORDER BY d.id DESC, o.id DESC LIMIT 9999999")
+              for _ in range(2)]
     for _ in range(3):
         answer = client.request("POST", "/v1/queries", json.dumps("SELECT sum(length(data)) FROM docs"))
         check(answer.status == 200 and "error" not in answer.text, f"{answer.status} {answer.text[:300]}")
@@ -214,7 +215,7 @@ def test_pages_of_a_long_log(workspace):
         connection.close()
 
 
-def test_little_memory(workspace):
+def test_little_memory(workspace: Workspace) -> None:
     """An agent that is to live in 64 MiB starts, says what it made of that, and answers."""
     agent = Agent(workspace, "agent", schema=TABLES, lines="[perf]\navailable_mb = 64\n").start()
     check("available=64 MiB by=perf.available_mb" in agent.log_text(), agent.log_end())
@@ -222,7 +223,7 @@ def test_little_memory(workspace):
     check_equal(agent.client().scalar("SELECT count(*) FROM other"), 1, "rows")
 
 
-def test_programs_get_their_limit_back(workspace):
+def test_programs_get_their_limit_back(workspace: Workspace) -> None:
     """An agent takes all descriptors that it may; what it starts has the usual limit again, as programs that call select() need."""
     template = workspace.directory / "limit.rhai"
     template.write_text("x")

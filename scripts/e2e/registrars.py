@@ -1,38 +1,45 @@
-"""Programs and people who register services as they do with Consul: again and again, in files of every kind, with the libraries that they have."""
+"""Programs and people who register services as they do with Consul: again and again, in files of every kind, with the libraries that they
+have."""
 
 import codecs
 import json
+from collections.abc import Mapping
 
 import recorded
-from harness import Agent, check, check_equal, run, wait_until
+from harness import Agent, Workspace, check, check_equal, run, wait_until
 from services import Finder
 
+# Services or checks, by their ids.
+Documents = Mapping[str, Mapping[str, object]]
 
-def put(agent, path, body=None):
+
+def put(agent: Finder, path: str, body: dict[str, object] | str | None = None) -> tuple[int, str]:
     status, _, content, _ = recorded.ask(agent.consul_port, {"method": "PUT", "path": f"/v1/{path}", "body": body}, {})
     return status, content
 
 
-def register(agent, definition, query=""):
+def register(agent: Finder, definition: dict[str, object], query: str = "") -> None:
     check_equal(put(agent, f"agent/service/register{query}", definition), (200, ""), f"registered {definition}")
 
 
-def test_py_consul(workspace):
+def test_py_consul(workspace: Workspace) -> None:
     """Every call of py-consul works, or fails with an error that says what Patina does not have."""
     agent = Finder(workspace, "hub").start().find()
-    print("    " + run([workspace.root / ".venv" / "bin" / "python3", "-P", workspace.root / "scripts" / "e2e" / "py_consul.py", agent.consul_port]).stdout.strip())
+    print("    " + run([workspace.root / ".venv" / "bin" / "python3", "-P",
+                        workspace.root / "scripts" / "e2e" / "py_consul.py", agent.consul_port]).stdout.strip())
     for method, path in (("PUT", "kv/x"), ("DELETE", "kv/x"), ("GET", "kv/"), ("PUT", "session/create"), ("PUT", "txn")):
         status, _, content, _ = recorded.ask(agent.consul_port, {"method": method, "path": f"/v1/{path}"}, {})
         check(status == 501 and "Patina has no" in content, f"{method} {path}: {status} {content}")
     # A key that is not there is waited for, or consul-template would ask again and again.
     # Its `ls` and `tree` ask for all below a name, which may be empty.
-    for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0), ("a?keys&separator=/", 0)):
+    for query, least in (("a/key", 0), ("a/key?index=1&wait=500ms", 480), ("a/key?recurse=", 0), ("?recurse=", 0),
+                         ("a?keys&separator=/", 0)):
         status, headers, content, milliseconds = recorded.ask(agent.consul_port, {"path": f"/v1/kv/{query}"}, {})
         check_equal((status, headers.get("x-consul-index"), "Patina has no keys" in content), (404, "1", True), f"{query}: {content}")
         check(milliseconds >= least, f"a missing key is waited for: {milliseconds} ms")
 
 
-def test_again(workspace):
+def test_again(workspace: Workspace) -> None:
     """A service that is registered again stays as healthy as it is, on every host, and nothing is written."""
     here = Finder(workspace, "here").start().find()
     there = Finder(workspace, "there", [here]).start().find()
@@ -54,18 +61,19 @@ def test_again(workspace):
     check_equal(here.client().query("SELECT id FROM consul_checks"), [], "checks that were replaced by none")
 
 
-def own(documents):
+def own(documents: Documents) -> Documents:
     """Without what the catalogue adds."""
     return {key: {name: value for name, value in document.items() if name not in ("CreateIndex", "ModifyIndex", "Node", "ServiceTags")}
             for key, document in documents.items()}
 
 
-def compare(found, wanted, when):
-    differences = [f"\n  {name}: {found.get(name)}\n  instead of {wanted.get(name)}" for name in sorted({*found, *wanted}) if found.get(name) != wanted.get(name)]
+def compare(found: Documents, wanted: Documents, when: str) -> None:
+    differences = [f"\n  {name}: {found.get(name)}\n  instead of {wanted.get(name)}"
+                   for name in sorted({*found, *wanted}) if found.get(name) != wanted.get(name)]
     check(not differences, f"{when}:{''.join(differences)}")
 
 
-def test_recorded_registrations(workspace):
+def test_recorded_registrations(workspace: Workspace) -> None:
     """What was registered at a real Consul agent is taken, and the agent says of it what that one said."""
     # The agent says no to what it would not do.
     states, refused = 0, set()
@@ -93,7 +101,7 @@ def test_recorded_registrations(workspace):
     check(states > 10 and refused <= {"shadow"}, f"{states} states, refused were {refused}")
 
 
-def test_at_once(workspace):
+def test_at_once(workspace: Workspace) -> None:
     """Whoever registers or reports something finds it, as soon as it has its answer."""
     agent = Finder(workspace, "hub").start().find()
     for number in range(30):
@@ -103,13 +111,14 @@ def test_at_once(workspace):
         check_equal(len(agent.ask(f"health/service/s{number}?passing")[0]), 1, "it is healthy")
         check_equal(put(agent, f"agent/service/deregister/s{number}")[0], 200, "deregistered")
         check_equal(agent.ask("agent/services")[0], {}, "services")
-        check_equal(put(agent, "catalog/register", {"Node": "n", "Address": "10.0.0.1", "Service": {"Service": "db"}})[0], 200, "registered for another host")
+        check_equal(put(agent, "catalog/register", {"Node": "n", "Address": "10.0.0.1", "Service": {"Service": "db"}})[0], 200,
+                    "registered for another host")
         check_equal(len(agent.ask("catalog/service/db")[0]), 1, "it is there")
         check_equal(put(agent, "catalog/deregister", {"Node": "n"})[0], 200, "the host is gone")
         check_equal(agent.ask("catalog/service/db")[0], [], "what was on it")
 
 
-def test_many(workspace):
+def test_many(workspace: Workspace) -> None:
     """Registering one service more costs the disk no more when there are many."""
     agent = Finder(workspace, "hub").start().find()
     file = agent.database.with_name(agent.database.name + "-services")
@@ -118,11 +127,11 @@ def test_many(workspace):
         register(agent, {"Name": f"service-{number:04}", "Port": 80, "Tags": ["a" * 100], "Check": {"TTL": "1h"}})
         sizes.append(file.stat().st_size)
     # Now and then all of it is written anew.
-    steps = [after - before for before, after in zip(sizes, sizes[1:])]
+    steps = [after - before for before, after in zip(sizes, sizes[1:], strict=False)]
     check(0 < sorted(steps)[len(steps) // 2] < 1_000, f"the file grows by {steps}")
 
 
-def test_files(workspace):
+def test_files(workspace: Workspace) -> None:
     """Definition files are taken as Consul's hosts have them, and what is wrong with one is said with its place."""
     agent = Finder(workspace, "hub").start().find()
     plain = {"name": "redis", "port": 6379}
@@ -164,14 +173,17 @@ check {
         found = [row[0] for row in agent.client().query("SELECT id FROM consul_services ORDER BY id")]
         check_equal(found, wanted, name)
         if name == "web.hcl":
-            wait_until(lambda: agent.client().query("SELECT status FROM consul_checks WHERE id = 'room'") == [["passing"]], 10, "a check of the host")
+            wait_until(lambda: agent.client().query("SELECT status FROM consul_checks WHERE id = 'room'") == [["passing"]], 10,
+                       "a check of the host")
             agent.terminate()
             agent.start().find()
-            wait_until(lambda: agent.client().query("SELECT id FROM consul_checks ORDER BY id") == [["room"], ["up"]], 10, "all is there after a restart")
+            wait_until(lambda: agent.client().query("SELECT id FROM consul_checks ORDER BY id") == [["room"], ["up"]], 10,
+                       "all is there after a restart")
         for service in wanted:
             agent.cli("service", "deregister", service)
-    for content, reason in (("service {\n  name = web\n}", "line 2 column 10"), ('{"service": {"nam": "x"}}', "nam"), ('service "web" {\n port = 80\n}', 'name = "web"'),
-                            ("{", "line 1"), ('service {\n name = "x"\n port = "http"\n}', "Port must be a number")):
+    for content, reason in (("service {\n  name = web\n}", "line 2 column 10"), ('{"service": {"nam": "x"}}', "nam"),
+                            ('service "web" {\n port = 80\n}', 'name = "web"'), ("{", "line 1"),
+                            ('service {\n name = "x"\n port = "http"\n}', "Port must be a number")):
         (workspace.directory / "wrong").write_text(content)
         failed = agent.cli("service", "register", "--file", workspace.directory / "wrong", expect=1)
         check(reason in failed.stderr and "wrong" in failed.stderr, f"{content!r}: {failed.stderr}")
@@ -180,7 +192,7 @@ check {
         check("--interval" in failed.stderr and "5s" in failed.stderr, failed.stderr)
 
 
-def test_tables(workspace):
+def test_tables(workspace: Workspace) -> None:
     """Hosts need no schema file for services; those that have one go on with it, whichever is upgraded first."""
     schema = run([workspace.patina, "consul", "schema"]).stdout
     one = Finder(workspace, "one").start().find()
@@ -194,7 +206,8 @@ def test_tables(workspace):
     # The fourth has nothing to do with services, but for what others write.
     wait_until(lambda: "tables for services were created" in four.log_text(), 15, f"it makes the tables\n{four.log_end()}")
     for agent in (one, two, three, four):
-        wait_until(lambda agent=agent: agent.client().query("SELECT node FROM consul_services ORDER BY node") == [["one"], ["three"], ["two"]], 15,
+        wait_until(lambda agent=agent: agent.client().query("SELECT node FROM consul_services ORDER BY node")
+                   == [["one"], ["three"], ["two"]], 15,
                    f"{agent.name} has the services of all: {agent.client().query('SELECT * FROM consul_services')}\n{agent.log_end()}")
     # One that gets such a file later takes it as it is, and what is new in it.
     (three.directory / "schema.sql").write_text(schema.replace("source TEXT,", "source TEXT, mine TEXT NOT NULL DEFAULT 'x',", 1))

@@ -3,21 +3,24 @@
 import gzip
 import http.client
 import json
+from typing import Any
 
-from harness import Agent, check_equal, free_ports, run, wait_until
+from harness import Agent, Workspace, check_equal, free_ports, run, wait_until
 
-SCHEMA = """CREATE TABLE services (id TEXT PRIMARY KEY NOT NULL, node TEXT NOT NULL DEFAULT '', port INTEGER NOT NULL DEFAULT 0, weight REAL, meta BLOB);
+SCHEMA = """CREATE TABLE services (id TEXT PRIMARY KEY NOT NULL, node TEXT NOT NULL DEFAULT '', port INTEGER NOT NULL DEFAULT 0, \
+weight REAL, meta BLOB);
 CREATE TABLE pairs (a TEXT NOT NULL, b INTEGER NOT NULL, v TEXT, PRIMARY KEY (a, b));
 CREATE TABLE numbers (id INTEGER PRIMARY KEY NOT NULL, n INTEGER, t TEXT);
 CREATE INDEX services_node ON services (node);
 CREATE TABLE odd (k ANY NOT NULL PRIMARY KEY, v ANY, w TEXT AS (v || '!') STORED) STRICT, WITHOUT ROWID;
-CREATE TABLE documents (id UUID PRIMARY KEY NOT NULL, doc TEXT NOT NULL DEFAULT '{}' CHECK (json_valid(doc)), kind TEXT AS (doc ->> '$.kind'),
+CREATE TABLE documents (id UUID PRIMARY KEY NOT NULL, doc TEXT NOT NULL DEFAULT '{}' CHECK (json_valid(doc)), \
+kind TEXT AS (doc ->> '$.kind'),
     at DATETIME DEFAULT '1970-01-01 00:00:00');
 CREATE INDEX documents_kind ON documents (kind);
 """
 
 
-def registered(consul_port: int) -> dict:
+def registered(consul_port: int) -> dict[str, dict[str, Any]]:
     """The services of the host; nothing until its agent has read them."""
     connection = http.client.HTTPConnection("127.0.0.1", consul_port, timeout=10)
     connection.request("GET", "/v1/agent/services")
@@ -26,7 +29,7 @@ def registered(consul_port: int) -> dict:
     return json.loads(body) if answer.status == 200 else {}
 
 
-def test_services_and_followed_queries(workspace):
+def test_services_and_followed_queries(workspace: Workspace) -> None:
     """Tests/Released/f7fdc83: the services are registered, and a subscription is found by its id.
 
     That of the agent that was killed is not: another machine cannot tell that from a power loss, after which all begin anew."""

@@ -3,14 +3,15 @@
 import subprocess
 
 import recorded
-from harness import check, check_equal, free_ports, run, wait_until
+from harness import Workspace, check, check_equal, free_ports, run, wait_until
 from services import Finder, Resolver
 
 
 class Unbound:
-    """Debian's, which asks an agent for `consul` as docs/consul.md has it, one label after the other, and another server for `example.org`."""
+    """Debian's, which asks an agent for `consul` as docs/consul.md has it, one label after the other, and another server for
+    `example.org`."""
 
-    def __init__(self, workspace, agent, other):
+    def __init__(self, workspace: Workspace, agent: Finder, other: Resolver) -> None:
         (self.port,) = free_ports(1)
         configuration = workspace.directory / f"unbound-{self.port}.conf"
         configuration.write_text(f"""
@@ -38,12 +39,12 @@ forward-zone:
         workspace.spawn(["/usr/sbin/unbound", "-d", "-c", configuration], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         wait_until(lambda: self.dig("hub.node.consul") == ["127.0.0.1"], 20, "unbound answers")
 
-    def dig(self, *words):
+    def dig(self, *words: str) -> list[str]:
         # While it starts nobody answers.
         return run(["dig", "@127.0.0.1", "-p", self.port, "+tries=1", "+time=5", "+short", *words], expect=None).stdout.split("\n")[:-1]
 
 
-def fill(agent):
+def fill(agent: Finder) -> None:
     """A service of 7 instances, one of 200, each at an address of its own, and one whose two instances have names of others."""
     rows = [("small", number) for number in range(7)] + [("large", number) for number in range(200)]
     agent.client().execute(*(
@@ -54,7 +55,7 @@ def fill(agent):
     wait_until(lambda: len(agent.ask("catalog/service/large")[0]) == 200, 20, "the services are there")
 
 
-def test_unbound(workspace):
+def test_unbound(workspace: Workspace) -> None:
     """A resolver that speaks EDNS gets as many instances as fit, also after an answer that was cut; told to, it asks over TCP and gets all.
     Of instances with names it finds one, another each time."""
     agent = Finder(workspace, "hub").start().find()
@@ -70,7 +71,7 @@ def test_unbound(workspace):
     check_equal(resolver.dig("nothing.service.consul"), [], "a service that is not there")
     found = set()
 
-    def both():
+    def both() -> bool:
         lines = resolver.dig("named.service.consul")
         check(lines and lines[-1].startswith("203.0.113."), f"an address behind a name: {lines}")
         found.add(lines[0])
@@ -87,7 +88,7 @@ def test_unbound(workspace):
     other.close()
 
 
-def test_next_resolver(workspace):
+def test_next_resolver(workspace: Workspace) -> None:
     """A resolver that serves other networks refuses: the next one is asked."""
     refusing, knowing = Resolver(refuses=True), Resolver()
     agent = Finder(workspace, "hub", dns=f'recursors = ["127.0.0.1:{refusing.port}", "127.0.0.1:{knowing.port}"]').start().find()

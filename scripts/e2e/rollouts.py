@@ -1,27 +1,28 @@
 """What agents make of each other's data while their schemas and their members are not the same."""
 
 import json
+from typing import Any
 
-from harness import check, check_equal, wait_until
+from harness import Agent, Workspace, check, check_equal, wait_until
 from health import status
 
 WIDE = "CREATE TABLE notes (id INTEGER PRIMARY KEY NOT NULL, name TEXT, note TEXT);"
 NARROW = "CREATE TABLE notes (id INTEGER PRIMARY KEY NOT NULL, name TEXT);"
 
 
-def give_schema(agent, text, *options):
+def give_schema(agent: Agent, text: str, *options: str) -> None:
     (agent.directory / "schema.sql").write_text(text)
     agent.cli("reload", *options)
 
 
-def audit(agent):
+def audit(agent: Agent) -> dict[str, object]:
     """The answer of `patina cluster audit`, whatever it found."""
     done = agent.cli("cluster", "audit", expect=None)
     check(done.returncode in (0, 1), f"an audit at {agent.name}: {done.stderr}")
     return json.loads(done.stdout)
 
 
-def test_a_rollout_that_is_taken_back(workspace):
+def test_a_rollout_that_is_taken_back(workspace: Workspace) -> None:
     """Two of three nodes drop a column and make it again. No audit takes what it held from the third, and the two say what they lack."""
     agents = workspace.cluster(3, schema=WIDE)
     keeper, others = agents[0], agents[1:]
@@ -47,7 +48,7 @@ def test_a_rollout_that_is_taken_back(workspace):
     check_equal(status(others[1])["problems"], [], "problems afterwards")
 
 
-def test_a_schema_that_comes_late(workspace):
+def test_a_schema_that_comes_late(workspace: Workspace) -> None:
     """A node says what it lacks while others write a table that it does not have, and has the rows once it has the table."""
     first, second = workspace.cluster(2, schema=WIDE)
     give_schema(first, WIDE + "CREATE TABLE fresh (id INTEGER PRIMARY KEY NOT NULL);")
@@ -58,11 +59,11 @@ def test_a_schema_that_comes_late(workspace):
     wait_until(lambda: status(second)["problems"] == [], 5, f"nothing is lacking: {status(second)}")
 
 
-def test_all_of_nobody(workspace):
+def test_all_of_nobody(workspace: Workspace) -> None:
     """A node that hears none of the others does not say that all have a transaction."""
     first, second = workspace.cluster(2, schema=WIDE)
 
-    def durable():
+    def durable() -> dict[str, Any]:
         body = json.dumps(["INSERT OR REPLACE INTO notes (id) VALUES (1)"])
         answer = first.client().request("POST", "/v1/transactions?wait=all&wait_timeout=2", body)
         check_equal(answer.status, 200, f"a transaction: {answer.text}")

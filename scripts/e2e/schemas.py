@@ -1,22 +1,24 @@
 """Tables of every form, and what becomes of their rows when the schema changes at one node after the other."""
 
-from harness import SCHEMA, Agent, check_equal, wait_until
+from harness import SCHEMA, Agent, Workspace, check_equal, wait_until
+
+Rows = list[list[int | float | str | None]]
 
 
-def rows_of(agent, query):
+def rows_of(agent: Agent, query: str) -> Rows:
     return agent.client().query(query)
 
 
-def wait_for_rows(agent, query, rows):
+def wait_for_rows(agent: Agent, query: str, rows: Rows) -> None:
     wait_until(lambda: rows_of(agent, query) == rows, 20, f"{agent.name} has {rows}", pause=0.1)
 
 
-def reload(agent, schema):
+def reload(agent: Agent, schema: str) -> None:
     (agent.directory / "schema.sql").write_text(SCHEMA + schema)
     agent.cli("reload", "--allow-destructive")
 
 
-def test_a_key_behind_a_virtual_column(workspace):
+def test_a_key_behind_a_virtual_column(workspace: Workspace) -> None:
     """What is written to a table whose INTEGER PRIMARY KEY stands behind a virtual column arrives like anything else."""
     schema = SCHEMA + "\nCREATE TABLE t (label TEXT AS (n || '!'), id INTEGER PRIMARY KEY, n TEXT, m INTEGER);\n"
     first, second = workspace.cluster(2, schema=schema)
@@ -29,7 +31,7 @@ def test_a_key_behind_a_virtual_column(workspace):
         wait_for_rows(second, "SELECT * FROM t ORDER BY id", rows)
 
 
-def test_a_dropped_column_of_which_values_were_held(workspace):
+def test_a_dropped_column_of_which_values_were_held(workspace: Workspace) -> None:
     """A value that a column did not show as it was written goes with the column, and ends nobody who updates the row."""
     first, second = workspace.cluster(2, schema=SCHEMA + "\nCREATE TABLE t (id INTEGER PRIMARY KEY, a, b TEXT);\n")
     first.client().execute("INSERT INTO t VALUES (1, 1, '007')")
@@ -45,7 +47,7 @@ def test_a_dropped_column_of_which_values_were_held(workspace):
     second.check_alive("after another start")
 
 
-def test_columns_in_the_declared_order(workspace):
+def test_columns_in_the_declared_order(workspace: Workspace) -> None:
     """INSERT without names writes the same columns at a node that got a column later and at one that began with it."""
     first = workspace.cluster(1, schema=SCHEMA + "\nCREATE TABLE p (id INTEGER PRIMARY KEY, first, last);\n")[0]
     first.client().execute("INSERT INTO p VALUES (1, 'Grace', 'Hopper')")

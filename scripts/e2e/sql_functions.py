@@ -2,7 +2,7 @@
 
 import json
 
-from harness import Agent, check, check_equal
+from harness import Agent, Workspace, check, check_equal
 
 REFUSED = [
     ("SELECT hex(fts3_tokenizer('simple'))", "fts3_tokenizer"),
@@ -13,7 +13,7 @@ REFUSED = [
 ]
 
 
-def test_refused_functions(workspace):
+def test_refused_functions(workspace: Workspace) -> None:
     """Functions that reach into the process are refused wherever a client sends SQL, with their names."""
     (agent,) = workspace.cluster(1)
     client = agent.client()
@@ -26,7 +26,7 @@ def test_refused_functions(workspace):
     agent.check_alive("after refused functions")
 
 
-def zeros(count):
+def zeros(count: int) -> str:
     """A text of so many zeros, in SQL."""
     return f"hex(zeroblob({count // 2}))"
 
@@ -46,7 +46,7 @@ LONG = [
 ]
 
 
-def test_long_functions(workspace):
+def test_long_functions(workspace: Workspace) -> None:
     """A call that would go on for minutes ends soon after its time, in transactions and in queries, and others write again."""
     agent = Agent(workspace, "agent")
     agent.start()
@@ -54,13 +54,14 @@ def test_long_functions(workspace):
     for number, expression in enumerate(LONG):
         statement = f"INSERT INTO shared (name, value) SELECT 'long {number}', {expression}"
         client.request("POST", "/v1/transactions?timeout=1", json.dumps([statement]).encode())
-        check_equal(client.transact([f"INSERT INTO shared (name) VALUES ('after {number}')"]).status, 200, f"a write after {expression[:100]}")
+        check_equal(client.transact([f"INSERT INTO shared (name) VALUES ('after {number}')"]).status, 200,
+                    f"a write after {expression[:100]}")
         client.request("POST", "/v1/queries?timeout=1", json.dumps(f"SELECT {expression}").encode())
     check_equal(client.scalar("SELECT count(*) FROM shared WHERE name LIKE 'after%'"), len(LONG), "rows")
     agent.check_alive("after long functions")
 
 
-def test_followed_functions(workspace):
+def test_followed_functions(workspace: Workspace) -> None:
     """A followed query whose functions would keep all others waiting is refused."""
     (agent,) = workspace.cluster(1)
     client = agent.client()
@@ -71,7 +72,7 @@ def test_followed_functions(workspace):
     agent.check_alive("after a followed query")
 
 
-def test_dates(workspace):
+def test_dates(workspace: Workspace) -> None:
     """Fractions of seconds are stored whatever SQLite there is, and an unknown modifier is an error."""
     schema = """
     CREATE TABLE t (id TEXT PRIMARY KEY NOT NULL, updated_at TIMESTAMP NOT NULL DEFAULT '1970-01-01 00:00:00',

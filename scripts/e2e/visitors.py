@@ -8,16 +8,18 @@ import pty
 import re
 import socket
 import subprocess
+from collections.abc import Iterable, Mapping
 
 from doors import Curl
-from harness import check, check_equal, free_ports, run, wait_until
+from harness import Workspace, check, check_equal, free_ports, run, wait_until
 from nginx import Nginx
 from services import Finder
 
 PAGE = {"sec-fetch-site": "cross-site", "origin": "http://stranger.example"}
+Fields = Mapping[str, str] | Iterable[tuple[str, str]]
 
 
-def ask(port, method, path, body=None, headers=()):
+def ask(port: int, method: str, path: str, body: object = None, headers: Fields = ()) -> tuple[int, dict[str, str], str]:
     """The status, the fields and the text that come back."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     with contextlib.closing(connection):
@@ -26,14 +28,17 @@ def ask(port, method, path, body=None, headers=()):
         return answer.status, dict(answer.getheaders()), answer.read().decode("utf-8", "replace")
 
 
-def test_pages(workspace):
-    """A page under a name of its own, and one of another site, get nothing from either door; an allowed one reads; links lead nowhere else."""
+def test_pages(workspace: Workspace) -> None:
+    """
+    A page under a name of its own, and one of another site, get nothing from either door; an allowed one reads; links lead nowhere else.
+    """
     agent = Finder(workspace, "hub").start().find()
     write = ["INSERT INTO consul_nodes (node, address) VALUES ('x', '10.0.0.9')"]
     register = {"Name": "evil", "Port": 1}
     for name in ("rebind.example", "rebind.example:8080", "REBIND.example.", "localhost.rebind.example", "127.0.0.1.rebind.example"):
         for port, method, path, body in ((agent.api_port, "POST", "/v1/transactions", write), (agent.api_port, "GET", "/", None),
-                                         (agent.consul_port, "PUT", "/v1/agent/service/register", register), (agent.consul_port, "GET", "/ui/", None)):
+                                         (agent.consul_port, "PUT", "/v1/agent/service/register", register),
+                                         (agent.consul_port, "GET", "/ui/", None)):
             status, _, text = ask(port, method, path, body, {"host": name})
             check(status == 421 and "api.allowed_hosts" in text, f"{method} {path} for {name}: {status} {text}")
     for version in ("--http1.1", "--http2-prior-knowledge"):
@@ -45,7 +50,8 @@ def test_pages(workspace):
                                      (agent.consul_port, "GET", "/v1/catalog/services", None)):
         status, _, text = ask(port, method, path, body, PAGE)
         check_equal(status, 403, f"{method} {path} from a page: {text}")
-    check_equal(agent.client().scalar("SELECT (SELECT count(*) FROM consul_nodes) + (SELECT count(*) FROM consul_services)"), 0, "rows of strangers")
+    check_equal(agent.client().scalar("SELECT (SELECT count(*) FROM consul_nodes) + (SELECT count(*) FROM consul_services)"), 0,
+                "rows of strangers")
     for name in ("localhost:1", "LOCALHOST", "[::1]:8080", "10.0.0.1", socket.gethostname()):
         check_equal(ask(agent.api_port, "POST", "/v1/transactions", ["SELECT 1"], {"host": name})[0], 200, f"its own name {name}")
     for path in ("//%5Cstranger.example//x", "/%5Cstranger.example//x", "/v1//%22%3E%3Cimg%20src=x%3E"):
@@ -55,11 +61,12 @@ def test_pages(workspace):
               f"{path}: {place}, {text}")
 
 
-def test_proxies(workspace):
+def test_proxies(workspace: Workspace) -> None:
     """The proxies of docs/http-api.md: nginx as it comes, and one that passes its name on once the configuration has it."""
     agent = Finder(workspace, "hub")
     text = agent.configuration.read_text()
-    agent.configuration.write_text(text.replace("[api]", '[api]\nallowed_hosts = ["db.example.com"]\nallowed_origins = ["https://reader.example"]', 1))
+    agent.configuration.write_text(
+        text.replace("[api]", '[api]\nallowed_hosts = ["db.example.com"]\nallowed_origins = ["https://reader.example"]', 1))
     agent.start()
     document = (workspace.root / "docs/http-api.md").read_text()
     block = next(text for text in re.findall(r"```nginx\n(.*?)```", document, re.DOTALL) if "$http_host" in text)
@@ -86,12 +93,12 @@ server {{ listen 127.0.0.1:{passing}; {block} }}
         proxy.close()
 
 
-def reached(port):
+def reached(port: int) -> bool | None:
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 1):
         return True
 
 
-def test_definitions(workspace):
+def test_definitions(workspace: Workspace) -> None:
     """Over HTTP nobody has the agent run a program, or send anything but requests, however the definition is spelled."""
     agent = Finder(workspace, "hub").start().find()
     flag = workspace.directory / "flag"
@@ -99,21 +106,22 @@ def test_definitions(workspace):
     for key in ("Args", "args", "ARGS", "a_rgs"):
         for extra in ({}, {"http": "http://127.0.0.1:1/"}, {"TTL": "5s"}):
             check_ = {"name": "x", key: command, "interval": "1s", **extra}
-            for path, body in (("check", check_), ("service", {"name": "s", "check": check_}), ("service", {"Name": "s", "checks": [check_]})):
+            for path, body in (("check", check_), ("service", {"name": "s", "check": check_}),
+                               ("service", {"Name": "s", "checks": [check_]})):
                 status, _, text = ask(agent.consul_port, "PUT", f"/v1/agent/{path}/register", body)
                 check(status == 500 and "Scripts are disabled" in text, f"{path} {body}: {status} {text}")
     url = f"http://127.0.0.1:{agent.api_port}/"
-    for extra in ({"Method": "SET k v\r\nGET"}, {"Method": "SET"}, {"Header": {"x-a": ["1\r\nx-b: 2\r\n\r\nPING"]}}, {"header": {"a b": ["1"]}},
-                  {"HTTP": url + "a\r\nPING\r\n"}):
-        body = {"Name": "w", "HTTP": url, "Interval": "1s", **extra}
-        for path, body in (("check", body), ("service", {"Name": "s", "Check": body})):
+    for extra in ({"Method": "SET k v\r\nGET"}, {"Method": "SET"}, {"Header": {"x-a": ["1\r\nx-b: 2\r\n\r\nPING"]}},
+                  {"header": {"a b": ["1"]}}, {"HTTP": url + "a\r\nPING\r\n"}):
+        check_ = {"Name": "w", "HTTP": url, "Interval": "1s", **extra}
+        for path, body in (("check", check_), ("service", {"Name": "s", "Check": check_})):
             status, _, text = ask(agent.consul_port, "PUT", f"/v1/agent/{path}/register", body)
             check(status == 400 and "cannot be sent" in text, f"{path} {body}: {status} {text}")
     check(not flag.exists(), "a program ran")
     check_equal(agent.client().scalar("SELECT count(*) FROM consul_checks"), 0, "checks that were refused")
 
 
-def on_terminal(command):
+def on_terminal(command: Iterable[str | os.PathLike[str]]) -> str:
     """What a terminal gets from a command."""
     screen, other = pty.openpty()
     process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=other, stderr=other)
@@ -127,7 +135,7 @@ def on_terminal(command):
     return text.decode()
 
 
-def test_terminal(workspace):
+def test_terminal(workspace: Workspace) -> None:
     """A terminal is shown control characters of rows and gets none; a pipe gets rows byte for byte, and a list one line for each."""
     agent = Finder(workspace, "hub").start().find()
     agent.client().execute(["INSERT INTO consul_services (node, id, name, port, address) VALUES ('hub', 'w', ?, 80, ?)",

@@ -3,7 +3,8 @@
 
 Hungry queries, followed queries that take long, slow clients, writers and requests that are drawn from its OpenAPI document are at it all
 the time. It must outlive them, keep what it acknowledged, and answer ordinary clients meanwhile. The memory is a control group's where
-this machine lets us make one; elsewhere it is looked at, and too much is a failure.
+this machine lets us make one; elsewhere it is looked at, and too much is a failure. An answer that comes late is told at once,
+and fails the run at its end.
 """
 
 import argparse
@@ -18,12 +19,16 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
+from typing import TypeVar
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
-from harness import SCHEMA, Agent, Failure, Workspace, check  # noqa: E402
-from readers import Follower  # noqa: E402
-from streams import Loop, request  # noqa: E402
+from harness import SCHEMA, Agent, Failure, Workspace, check
+from readers import Follower
+from streams import Loop, request
+
+Result = TypeVar("Result")
 
 MEBIBYTE = 1 << 20
 DRAWING = pathlib.Path(__file__).resolve().parents[1] / "fuzz" / "openapi.py"
@@ -35,6 +40,10 @@ SERIES = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s WHERE x
 ROWS = 100_000
 # A quarter of the default. At sixteen times as much the agent ends queries that hold its log back.
 LOG_MEGABYTES = 16
+# Late answers that the failure lists.
+LISTED = 10
+# An event that has not come after so many seconds is not late, but lost.
+EVENT_PATIENCE = 60
 HUNGRY = [
     "SELECT * FROM bulk ORDER BY text",
     "SELECT a.text || b.text FROM bulk a, bulk b ORDER BY 1",
@@ -62,14 +71,14 @@ mount --bind "$0" "$0" && mount -o remount,rw,bind "$0" && cd "$0" && exec "$@"
 """
 
 
-def works(*words):
+def works(*words: str) -> bool:
     """True when this machine lets us run a program so."""
     with contextlib.suppress(OSError):
         return subprocess.run([*words, "true"], check=False, capture_output=True, timeout=20).returncode == 0
     return False
 
 
-def own_group(megabytes):
+def own_group(megabytes: int) -> pathlib.Path | None:
     """The directory of a new control group with so much memory, of either version; None where it cannot be made."""
     for parent, limit in (("/sys/fs/cgroup", "memory.max"), ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")):
         group = pathlib.Path(parent, f"patina-small-{os.getpid()}")
@@ -86,7 +95,7 @@ def own_group(megabytes):
     return None
 
 
-def confine(agent, megabytes, descriptors):
+def confine(agent: Agent, megabytes: int, descriptors: int) -> bool:
     """The words before the agent's own that take things away from it. Says what is not possible here."""
     words, is_bounded = [], False
     scope = ["systemd-run", "--scope", "--quiet", "-p", f"MemoryMax={megabytes}M", "-p", "MemorySwapMax=0"]
@@ -108,81 +117,89 @@ def confine(agent, megabytes, descriptors):
 class Crowd:
     """Clients that want too much, each on a thread of its own, until the end."""
 
-    def __init__(self, agent):
+    def __init__(self, agent: Agent) -> None:
         self.agent, self.stop, self.counts, self.held = agent, threading.Event(), {}, []
         self.threads = []
 
-    def add(self, work, count):
+    def add(self, work: Callable[[random.Random], None], count: int) -> None:
         for number in range(count):
             thread = threading.Thread(target=self.repeat, args=(work, random.Random(number)), daemon=True)
             self.threads.append(thread)
             thread.start()
 
-    def repeat(self, work, draw):
+    def repeat(self, work: Callable[[random.Random], None], draw: random.Random) -> None:
         while not self.stop.is_set():
             with contextlib.suppress(OSError):
                 work(draw)
             self.counts[work.__name__] = self.counts.get(work.__name__, 0) + 1
             self.stop.wait(0.05)
 
-    def connect(self, path, body):
+    def connect(self, path: str, body: str | list[str]) -> socket.socket:
         connection = socket.create_connection(("127.0.0.1", self.agent.api_port), timeout=10)
         connection.sendall(request(path, body))
         return connection
 
-    def hungry(self, draw):
+    def hungry(self, draw: random.Random) -> None:
         """Reads the answer for a few seconds, and goes."""
         with self.connect("/v1/queries", draw.choice(HUNGRY)) as connection:
             end = time.monotonic() + draw.uniform(0.5, 8)
             while time.monotonic() < end and connection.recv(1 << 16):
                 pass
 
-    def slow(self, draw):
+    def slow(self, draw: random.Random) -> None:
         """Takes nothing for a while."""
         with self.connect("/v1/queries", "SELECT a.text, b.text FROM bulk a, bulk b"):
             self.stop.wait(draw.uniform(1, 20))
 
-    def follower(self, draw):
+    def follower(self, draw: random.Random) -> None:
         """Follows a query, and takes a little now and then."""
         with self.connect("/v1/subscriptions", draw.choice(FOLLOWED).format(draw.randrange(50))) as connection:
             for _ in range(draw.randrange(1, 30)):
                 if self.stop.wait(1) or not connection.recv(1 << 12):
                     return
 
-    def writer(self, draw):
+    def writer(self, draw: random.Random) -> None:
         """Changes many rows at once."""
         first = draw.randrange(ROWS)
         update = f"UPDATE bulk SET n = n + 1, text = hex(randomblob(100)) WHERE id BETWEEN {first} AND {first + 2000}"
         with self.connect("/v1/transactions", [update]) as connection:
             connection.recv(1 << 12)
 
-    def idle(self, draw):
+    def idle(self, draw: random.Random) -> None:
         """Connects, and says nothing."""
         with socket.create_connection(("127.0.0.1", self.agent.api_port), timeout=10):
             self.stop.wait(draw.uniform(5, 60))
 
 
 class Customer:
-    """An ordinary client: reads, writes, and hears of what it wrote. Keeps the longest time that each took."""
+    """An ordinary client: reads, writes, and hears of what it wrote. Keeps the longest time that each took, and what came late."""
 
-    def __init__(self, agent):
+    def __init__(self, agent: Agent) -> None:
         self.agent, self.loop, self.client = agent, Loop(), agent.client(timeout=60)
         self.marks = Follower(self.loop, agent, "/v1/subscriptions", "SELECT id, n FROM marks")
         self.loop.run(10, lambda: self.marks.count("eoq"))
         self.written, self.refused, self.slowest = 0, 0, {}
+        self.began, self.late = time.monotonic(), []
         # It connects anew now and then, as health checks and scripts do.
         self.connected = time.monotonic()
         self.client.scalar("SELECT 1")
 
-    def measure(self, what, seconds, action):
+    def measure(self, what: str, seconds: float, action: Callable[[], Result]) -> Result:
         began = time.monotonic()
         result = action()
         took = time.monotonic() - began
-        check(took < seconds, f"{what} took {took:.1f} s, more than {seconds} s\n{self.agent.log_end()}")
+        if took >= seconds:
+            self.late.append(f"{what} took {took:.1f} s, more than {seconds} s, at minute {(began - self.began) / 60:.1f}")
+            print(f"    late: {self.late[-1]}", flush=True)
+            # At the end the log no longer says what happened now.
+            if len(self.late) <= LISTED:
+                print(self.agent.log_end(), flush=True)
+            # A connection that was idle for so long may have given way to others.
+            self.client, self.connected = self.agent.client(timeout=60), time.monotonic()
         self.slowest[what] = max(self.slowest.get(what, 0), took)
         return result
 
-    def visit(self):
+    def visit(self) -> None:
         if time.monotonic() - self.connected > 20:
             self.client, self.connected = self.agent.client(timeout=60), time.monotonic()
         answer = self.measure("a query", 30, lambda: self.client.request("POST", "/v1/queries", json.dumps("SELECT count(*) FROM marks")))
@@ -195,14 +212,15 @@ class Customer:
         self.refused += answer.status == 503
         if answer.status == 200:
             self.written += 1
-            self.measure("an event", 10, lambda: self.loop.run(20, lambda: self.has_heard() or self.marks.has_ended))
+            self.measure("an event", 10, lambda: self.loop.run(EVENT_PATIENCE, lambda: self.has_heard() or self.marks.has_ended))
         check(not self.marks.has_ended, f"the subscription ended: {self.marks.events[-1:]}\n{self.agent.log_end()}")
+        check(self.has_heard(), f"an event did not come within {EVENT_PATIENCE} s\n{self.agent.log_end()}")
 
-    def has_heard(self):
+    def has_heard(self) -> bool:
         return self.marks.count("change") >= self.written
 
 
-def soak(workspace, minutes, megabytes, descriptors):
+def soak(workspace: Workspace, minutes: float, megabytes: int, descriptors: int) -> None:
     agent = Agent(workspace, "small", schema=SCHEMA + TABLES, lines=f"[perf]\nwal_threshold_mb = {LOG_MEGABYTES}\n")
     is_bounded = confine(agent, megabytes, descriptors)
     if not is_bounded:
@@ -241,9 +259,11 @@ def soak(workspace, minutes, megabytes, descriptors):
         thread.join(20)
     check(customer.client.scalar("SELECT count(*) FROM marks") == customer.written, "all marks are there")
     agent.terminate(20)
+    listed = "".join(f"\n    {note}" for note in customer.late[:LISTED])
+    check(not customer.late, f"answers that came late: {len(customer.late)}{listed}")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patina", default=".build/release/patina", help="the executable to test")
     parser.add_argument("--minutes", type=float, default=60, help="how long it has to hold (default: 60)")

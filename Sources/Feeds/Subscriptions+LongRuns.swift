@@ -10,17 +10,15 @@ extension Subscriptions {
         _ subscription: Subscription, bytes: Int, patience: Duration? = nil, _ body: (Evaluator.Bound) throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
         guard longRuns != nil else { return try body(Evaluator.Bound(steps: limits.work, isOver: nil, bytes: bytes)) }
-        let began = now()
-        let end = began + (patience ?? limits.patience)
+        let (began, allowed) = (clock.start(), patience ?? limits.patience)
         defer {
-            let now = now()
-            if now - began > limits.patience * Self.overrun {
+            if clock.work(since: began) > limits.patience * Self.overrun {
                 // Once may be the machine's doing.
-                if subscription.overruns > 0 { subscription.awayUntil = now + limits.away }
+                if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
                 subscription.overruns += 1
             }
         }
-        return try body(Evaluator.Bound(steps: .max, isOver: { [now] in now() > end }, bytes: bytes))
+        return try body(Evaluator.Bound(steps: .max, isOver: { self.clock.work(since: began) > allowed }, bytes: bytes))
     }
 
     /// So many times what a query may take is much longer.
@@ -42,7 +40,7 @@ extension Subscriptions {
 
     /// A long run is over. The next turn, which is due at once, tells its clients.
     ///
-    /// - Parameter took: without the time for which it waited for a thread.
+    /// - Parameter took: without the time for which it waited for a thread or a processor.
     public func finish(_ number: UInt64, _ result: LongRunResult, took: Duration) {
         let subscription = all.first { if case .underWay(number) = $0.longRun { true } else { false } }
         // Nobody wants it any more.

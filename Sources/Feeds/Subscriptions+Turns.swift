@@ -224,8 +224,8 @@ extension Subscriptions {
             return (rows, nil, took)
         }
         let bytes = max(spareBytes + subscription.countedBytes, 1 << 20)
-        let began = now()
-        let isAway = subscription.awayUntil > began
+        let began = clock.start()
+        let isAway = subscription.awayUntil > began.wall
         if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isAway {
             // When this fails, a run for all rows decides.
             let found = try? runHere(subscription, bytes: bytes) { bound throws(StoreError) in
@@ -237,7 +237,7 @@ extension Subscriptions {
                 return (found, touched, nil)
             }
             subscription.touched = .everything
-            if subscription.due > began { return nil }
+            if subscription.due > began.wall { return nil }
         }
         work.wholeRuns += 1
         if subscription.isLong || isAway, longRuns != nil {
@@ -248,7 +248,7 @@ extension Subscriptions {
             let found = try runHere(subscription, bytes: bytes) { bound throws(StoreError) in
                 try evaluator.run(plan, subscription.parameters, bound)
             }
-            rest(subscription, took: now() - began)
+            rest(subscription, took: clock.work(since: began))
             subscription.touched = .nothing
             return (found, nil, nil)
         } catch {

@@ -15,6 +15,7 @@ public final class Subscriptions {
     let log: SubscriptionLog
     let limits: SubscriptionLimits
     let now: @Sendable () -> Instant
+    var clock: WorkClock
     let resumed: @Sendable (ClientNumber) -> Void
     var random: Random
     private var nextNumber: Int64 = 1
@@ -55,17 +56,19 @@ public final class Subscriptions {
     ///   - log: where changes are kept, a database of its own; nil: nowhere that outlasts this object.
     ///   - boot: names the run of the operating system; see `SubscriptionLog`.
     ///   - now: a clock that never goes back.
+    ///   - worked: the processor time of the calling thread, by which queries are judged; nil: by `now`.
     ///   - longRuns: runs queries that take long; nil: they run here, and have a bound of steps in place of one of time.
     ///   - resumed: called from any thread when a client that had enough wants more; `resume` is to be called then.
     public init(
         _ readers: ReaderSource, feed: CommitFeed, log: StoreLocation?, boot: String, limits: SubscriptionLimits = SubscriptionLimits(),
-        random: Random, now: @escaping @Sendable () -> Instant, longRuns: (any LongRuns)? = nil,
+        random: Random, now: @escaping @Sendable () -> Instant, worked: (@Sendable () -> Instant)? = nil, longRuns: (any LongRuns)? = nil,
         resumed: @escaping @Sendable (ClientNumber) -> Void
     ) throws(StoreError) {
         self.feed = feed
         self.limits = limits
         self.random = random
         self.now = now
+        clock = WorkClock(now: now, worked: worked)
         self.resumed = resumed
         self.longRuns = longRuns
         room = ResultRoom(limit: limits.resultBytes)

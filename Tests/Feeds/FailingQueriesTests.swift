@@ -15,9 +15,13 @@ private final class Time: @unchecked Sendable {
     var now = Instant.zero
     /// What passes whenever somebody looks at the clock.
     var pace = Duration.zero
+    /// The time passes without the thread's having a processor.
+    var isStarved = false
+    var worked = Instant.zero
 
     func look() -> Instant {
         now = now + pace
+        if !isStarved { worked = worked + pace }
         return now
     }
 }
@@ -68,7 +72,7 @@ private final class Node {
         _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema)])
         subscriptions = try Subscriptions(
             store.readers(), feed: feed, log: nil, boot: "", limits: limits, random: Random(seed: 1), now: { [time] in time.look() },
-            longRuns: usesThreads ? later : nil, resumed: { _ in })
+            worked: { [time] in time.worked }, longRuns: usesThreads ? later : nil, resumed: { _ in })
     }
 
     deinit {
@@ -183,6 +187,21 @@ private final class Node {
         try node.runLong()
         #expect(long.events.count == 1)
         #expect(long.end == nil && long.result.faults.isEmpty)
+    }
+
+    @Test("followed queries: a quick one is not taken for a long one when the machine stalls", arguments: [false, true])
+    func stalls(isStarved: Bool) throws {
+        let node = try Node(Self.schema, usesThreads: true)
+        let quick = node.follow("SELECT id FROM docs")
+        (node.time.pace, node.time.isStarved) = (.milliseconds(200), isStarved)
+        for id in 1...4 {
+            try node.write("INSERT INTO docs VALUES (\(id), NULL, 0)")
+            node.time.now = node.time.now + .seconds(60)
+            node.subscriptions.turn()
+        }
+        // Where that time is its own work, it is sent away.
+        #expect(node.later.runs.isEmpty == isStarved)
+        #expect((quick.result.rows.count == 4) == isStarved)
     }
 
     @Test("followed queries: a long run ends with its last client")

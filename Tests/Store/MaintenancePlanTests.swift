@@ -85,6 +85,8 @@ import Testing
         #expect(asked == Array(stride(from: 1_024, through: 3_000, by: 256)))
         // It began anew.
         #expect((1...1_100).filter { log.needsCheckpoint(pages: $0) } == [1_024])
+        // And again, with commits of which each is long.
+        #expect([9_000, 2_000, 4_000].filter { log.needsCheckpoint(pages: $0) } == [9_000, 2_000, 4_000])
     }
 
     @Test("maintenance plan: what the writer moves itself is bounded")

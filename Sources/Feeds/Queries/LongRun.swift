@@ -22,6 +22,7 @@ public struct LongRun: Sendable {
     ///
     /// - Parameter isOver: asked again and again; true when nobody wants the result any more, or when the time is over.
     public func perform(on readers: ReaderSource, isOver: @escaping () -> Bool) -> LongRunResult {
+        share.begin()
         do throws(StoreError) {
             let evaluation = try readers.makeEvaluation(sortsOnDisk: true)
             defer { evaluation.close() }

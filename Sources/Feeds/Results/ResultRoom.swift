@@ -66,10 +66,16 @@ final class ResultRoom: Sendable {
         init(_ room: ResultRoom, own: Int) {
             self.room = room
             self.own = own
-            room.runs.withLock { $0.append(finds) }
         }
 
         deinit { giveBack() }
+
+        /// The run begins, perhaps anew.
+        func begin() {
+            giveBack()
+            finds.givesWay.store(false, ordering: .relaxed)
+            room.runs.withLock { $0.append(finds) }
+        }
 
         /// Makes sure that there is room for so many bytes in all. False when there is none.
         func grow(to bytes: Int) -> Bool {

@@ -8,6 +8,9 @@ extension Instant {
     /// The same clock as of some milliseconds ago at most, for a fraction of the price.
     public static var coarseNow: Instant { read(CLOCK_MONOTONIC_COARSE) }
 
+    /// The processor time that the calling thread has had. A system call.
+    public static var ofThread: Instant { read(CLOCK_THREAD_CPUTIME_ID) }
+
     private static func read(_ clock: clockid_t) -> Instant {
         var time = timespec()
         clock_gettime(clock, &time)

@@ -60,7 +60,8 @@ extension ReaderPool {
                 let isBusy = giveWay(&state, now)
                 // Nobody was free since the last look: all threads have long jobs.
                 let jobs = state.jobs - (state.isPaused ? state.queries.count : 0)
-                if jobs > 0, state.taken == taken, state.threads.count < bounds.connections { startReading(&state) }
+                let isStuck = jobs > 0 && state.taken == taken && state.threads.count < bounds.connections
+                if isStuck || (state.idleThreads < jobs && state.threads.count < usualThreads) { startReading(&state) }
                 taken = state.taken
                 let isCrowded = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved
                 endResting(&state, now, patience: isCrowded ? bounds.pressedPatience : bounds.patience)

@@ -40,6 +40,8 @@ extension ReaderPool {
         }
         state.withLock { state in
             state.threads.removeAll { $0 === thread }
+            // A thread inherits the priority of the one that starts it: in the place of a spent one the supervisor does.
+            guard !thread.isSpent || state.isStopped else { return }
             if state.idleThreads < state.jobs, state.threads.count < usualThreads { startReading(&state) }
         }
         endIfDone()

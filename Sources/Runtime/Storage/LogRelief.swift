@@ -8,7 +8,7 @@ import PatinaStore
 ///
 /// SQLite begins a log anew only at a moment at which nobody reads in it. Where one query begins before the other has ended there is no
 /// such moment, however short each of them is, and the log grows until the disk is full. So the moment is made: those who read end, nobody
-/// begins to, the writer waits, and all pages are moved. Whoever begins after that reads the database alone, and is in nobody's way.
+/// begins to, the writer waits, and all pages are moved. Whoever begins after that reads the database alone, and lets it begin anew.
 struct LogRelief: Sendable {
     /// For so long queries may go on by themselves.
     private static let grace = Duration.milliseconds(300)
@@ -37,27 +37,28 @@ struct LogRelief: Sendable {
         after outcome: Checkpointer.Outcome, _ checkpointer: Checkpointer, _ logger: Logger
     ) throws(StoreError) -> Checkpointer.Outcome {
         if outcome.logPages < limitPages { nextPages = limitPages }
-        guard outcome.logPages >= nextPages else { return outcome }
-        readers.pause(true)
-        subscriptions.longQueries?.pause(true)
+        guard outcome.logPages >= nextPages, !isEnding else { return outcome }
         let hold = Monitor(Hold.wanted)
+        subscriptions.longQueries?.pause(true)
         defer {
             hold.withLock { $0 = .released }
             subscriptions.longQueries?.pause(false)
             readers.pause(false)
         }
-        _ = Self.wait(atMost: Self.grace) { readers.isIdle }
-        let ended = readers.endOpenQueries(because: Self.reason)
-        let areGone = Self.wait(atMost: Self.patience) { readers.isIdle && subscriptions.longQueries?.isIdle != false }
-        // Most pages are moved while the writer goes on.
+        // Most pages are moved beside the writer and new queries. Those would share the old snapshots, were any left.
+        var ended = endQueries().count
+        readers.pause(false)
         var left = try checkpointer.run()
-        if areGone, holdWriter(hold) {
-            // Reads for peers and turns of followed queries go on. They are short, but some began before the last page was moved.
+        let last = endQueries()
+        ended += last.count
+        if last.areGone, holdWriter(hold) {
+            // Reads for peers and turns of followed queries go on, and some began before the last page was moved.
             for _ in 0..<3 {
-                let wasMoved = left.waitingPages == 0
-                usleep(useconds_t(Self.grace.nanoseconds / 1_000))
                 left = try checkpointer.run()
-                if wasMoved, left.waitingPages == 0 { break }
+                let turn = subscriptions.presentTurn
+                usleep(useconds_t(Self.grace.nanoseconds / 1_000))
+                _ = wait(atMost: Self.patience / 5) { turn == nil || subscriptions.presentTurn != turn }
+                if left.waitingPages == 0 { break }
             }
         }
         // It is of no use against another program that reads: then ours are not ended again at once.
@@ -71,22 +72,32 @@ struct LogRelief: Sendable {
     private static let reason = StoreError.busy(
         message: "the query kept a very long write-ahead log from beginning anew (perf.wal_threshold_mb): ask again")
 
-    /// False when the writer has something else to do for too long.
-    private func holdWriter(_ hold: Monitor<Hold>) -> Bool {
-        Task { [writer] in
-            try? await writer.request(lane: .control, timeout: nil) { _ in
-                hold.withLock { if $0 == .wanted { $0 = .held } }
-                _ = Self.wait(atMost: Self.patience) { hold.withLock { $0 == .released } }
-            }
-        }
-        return Self.wait(atMost: Self.patience) { hold.withLock { $0 == .held } }
+    /// Lets no query begin, and ends those that do not end by themselves.
+    private func endQueries() -> (count: Int, areGone: Bool) {
+        readers.pause(true)
+        _ = wait(atMost: Self.grace) { readers.isIdle }
+        let count = readers.endOpenQueries(because: Self.reason)
+        return (count, wait(atMost: Self.patience) { readers.isIdle && subscriptions.longQueries?.isIdle != false })
     }
 
-    /// False when it has not come true. Looking now and then will do for what happens once in a gigabyte.
-    private static func wait(atMost duration: Duration, until isTrue: () -> Bool) -> Bool {
+    /// False when the writer has something else to do for too long.
+    private func holdWriter(_ hold: Monitor<Hold>) -> Bool {
+        Task { [self] in
+            try? await writer.request(lane: .control, timeout: nil) { _ in
+                hold.withLock { if $0 == .wanted { $0 = .held } }
+                _ = wait(atMost: Self.patience) { hold.withLock { $0 == .released } }
+            }
+        }
+        return wait(atMost: Self.patience) { hold.withLock { $0 == .held } }
+    }
+
+    private var isEnding: Bool { writer.state.withLock { $0.isEnding } }
+
+    /// False when it has not come true, or the node ends. Looking now and then will do for what happens once in a gigabyte.
+    private func wait(atMost duration: Duration, until isTrue: () -> Bool) -> Bool {
         let deadline = Instant.now + duration
         while !isTrue() {
-            guard Instant.now < deadline else { return false }
+            guard Instant.now < deadline, !isEnding else { return false }
             usleep(5_000)
         }
         return true

@@ -7,6 +7,7 @@ final class WriterThread: Sendable {
     struct State: Sendable {
         var queue: WriterQueue
         fileprivate var phase = Phase.running
+        var isEnding: Bool { phase != .running }
         var isBusy = false
         /// What runs shares its commit with others, which wait for it.
         var isShared = false

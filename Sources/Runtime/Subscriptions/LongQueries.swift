@@ -57,14 +57,14 @@ final class LongQueries: LongRuns {
         ThreadNumber.current.giveWay()
         var next: Running? = first
         while let running = next {
-            let began = Instant.now
-            let deadline = began + running.run.timeLimit
+            let began = Instant.ofThread
+            let deadline = Instant.now + running.run.timeLimit
             var beginsAnew = false
             let result = running.run.perform(on: readers) {
                 if running.isDisplaced.load(ordering: .relaxed) { beginsAnew = true }
                 return beginsAnew || running.isCancelled || .coarseNow > deadline
             }
-            let took = Instant.now - began
+            let took = Instant.ofThread - began
             next = state.withLockBroadcasting { state in
                 state.running.removeAll { $0 === running }
                 if beginsAnew, !running.isCancelled { state.waiting.append(running.run) }

@@ -19,6 +19,9 @@ final class SubscriptionThread: Sendable {
     private struct State: Sendable {
         var commands: [Command] = []
         var hasChanges = false
+        /// Turns that have begun, and whether the last one still has its snapshot.
+        var turns: UInt64 = 0
+        var isInTurn = false
         var isStopping = false
         var longQueries: LongQueries?
         /// What was committed before the snapshot that was opened; with an error when there is none.
@@ -88,7 +91,7 @@ final class SubscriptionThread: Sendable {
             if let path { readers.makeFile(path) }
             return try Subscriptions(
                 readers, feed: feed, log: path.map { .file($0) }, boot: boot, limits: limits, random: random, now: { .now },
-                longRuns: longQueries,
+                worked: { .ofThread }, longRuns: longQueries,
                 resumed: { [state] number in state.withLockSignalling { $0.commands.append(.resume(number)) } })
         }
         guard let path else { return try make(nil) }
@@ -106,6 +109,9 @@ final class SubscriptionThread: Sendable {
             return try make(nil)
         }
     }
+
+    /// The number of the turn that is under way; nil between two.
+    var presentTurn: UInt64? { state.withLock { $0.isInTurn ? $0.turns : nil } }
 
     // MARK: The thread
 
@@ -127,6 +133,8 @@ final class SubscriptionThread: Sendable {
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
                     }
                 }
+                // Commands that keep coming must not keep commits waiting.
+                if Instant.now >= rested, state.withLock({ $0.hasChanges }) { fallthrough }
                 if subscriptions.needsTurn { turn(subscriptions, &failures, logger) }
             case .turn:
                 let began = Instant.now
@@ -161,7 +169,12 @@ final class SubscriptionThread: Sendable {
 
     private func turn(_ subscriptions: Subscriptions, _ failures: inout CauseLog, _ logger: Logger) {
         subscriptions.prepareTurn()
-        state.withLock { $0.hasChanges = false }
+        state.withLock {
+            $0.hasChanges = false
+            $0.turns += 1
+            $0.isInTurn = true
+        }
+        defer { state.withLock { $0.isInTurn = false } }
         let opener = SnapshotOpener(subscriptions)
         feed.betweenCommits { [state] commits in
             let error = opener.open()

@@ -3,6 +3,7 @@
 package struct LogGrowth: Sendable {
     private let enough: Int
     private var next: Int
+    private var last = 0
 
     /// - Parameter enough: pages that make a log long.
     package init(enough: Int = Store.checkpointPages) {
@@ -12,7 +13,9 @@ package struct LogGrowth: Sendable {
 
     /// - Parameter pages: of the log, after the last commit.
     package mutating func needsCheckpoint(pages: Int) -> Bool {
-        if pages < enough { next = enough }
+        // A log that has begun anew is long at once when its first commit is.
+        if pages < enough || pages < last { next = enough }
+        last = pages
         guard pages >= next else { return false }
         next = pages + enough / 4
         return true

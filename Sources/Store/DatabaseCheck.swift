@@ -52,7 +52,7 @@ public enum DatabaseCheck {
             throw .corrupt(message: "\(path): the database's own actor is not among its sites")
         }
         let catalog = try Catalog.load(from: connection)
-        let ledger = try Store.readLedger(connection, sites)
+        let ledger = try VersionLedger(connection, sites)
         let actor = sites.actors[Int(site)]
         let database = CheckedDatabase(
             connection: connection, catalog: catalog, sites: sites, overlay: ClockOverlay(), ledger: ledger,

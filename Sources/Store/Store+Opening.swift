@@ -5,9 +5,9 @@ import PatinaProtocol
 extension Store {
     /// Sets up a fresh connection: journal, durability, caches.
     static func configure(_ connection: Connection, _ location: StoreLocation, _ options: StoreOptions) throws(StoreError) {
-        if options.simulated { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
+        if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
         // Takes effect in a new database only.
-        if options.template == nil { try connection.execute("PRAGMA page_size = \(options.simulated ? 1_024 : 4_096)") }
+        if options.template == nil { try connection.execute("PRAGMA page_size = \(options.scale.pageBytes)") }
         switch location {
         case .file, .virtual, .immutable:
             sqlite3_busy_timeout(connection.handle, 5_000)
@@ -29,10 +29,10 @@ extension Store {
             try connection.execute("PRAGMA journal_mode = MEMORY")
             if !options.sharesMemory { try connection.execute("PRAGMA locking_mode = EXCLUSIVE") }
         }
-        try connection.execute("PRAGMA cache_size = -\(options.simulated ? 32 : options.cacheKiB)")
+        try connection.execute("PRAGMA cache_size = -\(options.scale.writerCacheKiB)")
         try connection.execute("PRAGMA temp_store = MEMORY")
         // Changed pages for which the cache has no room go to the log before the transaction ends: the largest merge must not take more.
-        try connection.execute("PRAGMA cache_spill = \(options.simulated ? "OFF" : "ON")")
+        try connection.execute("PRAGMA cache_spill = \(options.scale.spills ? "ON" : "OFF")")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1)
     }
 

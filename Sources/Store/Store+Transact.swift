@@ -234,7 +234,7 @@ extension Store {
     ) throws(StoreError) {
         try Bookkeeping.insertVersion(
             connection, site: ownSite, version: next, timestamp: outcome.timestamp, lastSequence: lastSequence, keys: keys, clocks: clocks)
-        if unwrittenVersions >= Self.unwrittenVersionLimit { try writeOwnRanges() }
+        if unwritten.ownVersions >= UnwrittenRanges.ownVersionLimit { try unwritten.writeOwn(books) }
         outcome.version = next
     }
 
@@ -256,17 +256,7 @@ extension Store {
         catalog.held.subtract(forgottenHeld)
         forgottenHeld = HeldTotals()
         ledger.apply(.completed(actor, versions: version...version))
-        unwrittenVersions += 1
-    }
-
-    /// Own versions above the written ranges are found by their rows when the database is opened; this bounds how many.
-    static var unwrittenVersionLimit: Int { 512 }
-
-    /// Writes the complete ranges of our own actor as they are known now.
-    func writeOwnRanges() throws(StoreError) {
-        guard unwrittenVersions > 0, let entry = ledger[actor] else { return }
-        for range in entry.complete.ranges { try Bookkeeping.writeRange(connection, site: ownSite, range) }
-        unwrittenVersions = 0
+        unwritten.ownVersions += 1
     }
 
     /// A reading for durations; always zero in a simulation, where real time must not show.

@@ -153,7 +153,7 @@ private struct TransactionGroup {
         do throws(StoreError) {
             try store.commitWriting()
         } catch {
-            store.burnVersion()
+            store.numbers.burn()
             store.connection.rollBack()
             store.abandonCapture()
             store.note(error)
@@ -170,7 +170,7 @@ extension Store {
         context.buffer.clear()
         if !connection.isInTransaction { context.recorder?.end() }
         context.setCapturing(true)
-        unwrittenVersions = Self.unwrittenVersionLimit
+        unwritten.doubtOwnRanges()
     }
 
     /// Brings memory back to what is committed. False when that cannot be read, which leaves the store of no more use.

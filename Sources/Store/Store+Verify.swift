@@ -29,9 +29,9 @@ package struct VerifiedState: Equatable {
 
     /// Nil when the database cannot be read.
     package init?(_ store: Store) {
-        guard let foreign = try? Store.readDataVersion(store.connection) else { return nil }
+        guard let foreign = try? store.connection.dataVersion() else { return nil }
         self.foreign = foreign
-        rows = store.writtenRows
+        rows = store.connection.writtenRows
         ledger = store.ledger.fingerprint
     }
 }

@@ -4,7 +4,7 @@ import PatinaProtocol
 /// A replicated SQLite database: the one connection that writes it.
 ///
 /// Local transactions are captured while they run and become versions; versions of other actors are merged row by row; what is
-/// known of every actor's versions changes in the same transactions. `docs/merging.md` explains the model.
+/// known of every actor's versions changes in the same transactions. `docs/store.md` has its parts, `docs/merging.md` the model.
 ///
 /// Not sendable: one thread owns it. `interrupter` alone may be used from other threads.
 public final class Store {
@@ -12,7 +12,7 @@ public final class Store {
     public let actor: ActorID
     /// How often this database was opened, this time included. Durable before the initializer returns.
     public let generation: UInt64
-    /// What is known of every actor's versions: what is on disk, and `postponed`.
+    /// What is known of every actor's versions: what is on disk, and what is postponed (`UnwrittenRanges`).
     @exclusivity(unchecked) public internal(set) var ledger = VersionLedger()
     /// The error after which the store is of no more use, once one has occurred.
     public internal(set) var failure: StoreError?
@@ -43,29 +43,15 @@ public final class Store {
     var buffered = BufferedBytes()
     /// The persisted members, in ascending order of actor; nil while they are not known.
     private var savedMembers: [MemberRecord]?
-    /// What is in `ledger` and cannot be told from the database yet.
-    var postponed = PostponedRanges() {
-        didSet { ledgerNotes.note(postponed) }
-    }
-    private let ledgerNotes = LedgerNotes()
-    /// The end of the last written range of each other site; a site that is missing has none.
-    var writtenEnds: [UInt64] = []
-    /// Versions of other actors past those ends, at most: they are found by their rows.
-    var foundByRow = 0
+    @exclusivity(unchecked) var unwritten = UnwrittenRanges()
+    @exclusivity(unchecked) var numbers: VersionNumbers
+    @exclusivity(unchecked) var files: FileGuard
     /// What `upkeep` has to do.
     var upkeepState = UpkeepState()
     /// Set by the simulator alone.
     @exclusivity(unchecked) package var chaos = Chaos()
     /// Where the passes of `maintain` stand.
     var maintenance = MaintenanceCursor()
-    /// Own versions since the range of our own complete versions was last written.
-    var unwrittenVersions = Store.unwrittenVersionLimit
-    /// Version numbers up to this one are used up, or may be.
-    var versionFloor: UInt64
-    /// Version numbers up to this one may be given out.
-    var reservedVersions: UInt64
-    /// The number that the transaction at hand, or the last one, was given.
-    var lastVersionTaken: UInt64 = 0
     /// What was wrong with the write-ahead log when it was opened, and mended: what had been written last is lost, as after a power loss.
     public let damagedLog: String?
     /// What lies beside the database and may hold what it lacks.
@@ -82,23 +68,10 @@ public final class Store {
     public private(set) var notes: [String]
     /// Whoever runs other transactions on this store can have long merges give way to them.
     public var courtesy = MergeCourtesy()
-    /// Nil for a database in memory.
-    let reservation: ReservationFile?
     private var isCommitting = false
     /// Other connections can read beside this one.
     private var isShared: Bool
-    var dataVersion: Int64
-    /// SQLite's count of changes, ours included, after our last commit.
-    var pagerVersion: UInt32 = 0
-    private var lock: DatabaseLock?
-    private var fileLock: FileLock?
     private(set) var isClosed = false
-    var fileWatch: FileWatch?
-    var logWatch: LogWatch?
-    /// Nil where no other program can get at the database.
-    let pageWatch: PageWatch?
-    /// The log that the transaction at hand may begin anew, or that the last one might have: that one was taken back then.
-    private var formerLog: (salts: UInt64, frames: UInt32)?
     var lacked = LackedNames()
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
@@ -109,20 +82,24 @@ public final class Store {
     /// opened or written; `StoreError.busy` when another store has the file open.
     public init(_ location: StoreLocation, options: StoreOptions) throws(StoreError) {
         let location = location.resolved
+        var lock: DatabaseLock?
+        // Held until the connection is closed, also when opening fails.
+        defer { withExtendedLifetime(lock) {} }
         if case .file(let path) = location {
             lock = try DatabaseLock(path: path)
             try DatabaseFiles.takeOverLog(of: path)
             try KeptFiles.prepareBeginning(of: path)
         }
         let connection = try Connection(
-            location, readOnly: false, userStatementLimit: options.simulated ? 8 : 128, joinsLogWrites: options.joinsLogWrites)
+            location, readOnly: false, userStatementLimit: options.scale.writerStatements, joinsLogWrites: options.joinsLogWrites)
         let context = CaptureContext(
             connection: connection.handle, limits: options.limits, largestTransaction: options.largestTransaction)
         let isEmpty: Bool
+        var fileLock: FileLock?
         do throws(StoreError) {
             if case .file = location { fileLock = try FileLock(connection) }
             connection.makesGuards = options.guardsTables
-            reservation = options.reservesVersions ? try Self.openReservation(location) : nil
+            let reservation = options.reservesVersions ? try Self.openReservation(location) : nil
             let mended = try LogDamage.mend(location, reservation)
             defer { mended?.1.close() }
             damagedLog = mended?.0.description
@@ -153,13 +130,14 @@ public final class Store {
                 homeFloor: identity.homes.last?.floor ?? 0, head: identity.plan.head, homes: identity.homes)
             former = identity.former
             if mended == nil, let loss = identity.loss { notes.append(loss) }
-            versionFloor = identity.plan.floor
-            reservedVersions = identity.reserved
+            numbers = VersionNumbers(
+                actor: actor, generation: generation, floor: identity.plan.floor, reserved: identity.reserved, reservation: reservation)
             keySource = try KeySource(connection, context, actor: actor, generation: generation, wall: options.wallClock())
             isEmpty = identity.isEmpty
             catalog = try Self.openCatalog(connection, options, isEmpty: isEmpty)
             try ExactValues.watch(catalog.tables, connection, isFresh: true)
-            dataVersion = try Self.readDataVersion(connection)
+            let pages: PageWatch? = if case .file = location, !options.simulated { PageWatch(reservation?.readWitness()) } else { nil }
+            files = try FileGuard(connection, lock: lock, fileLock: fileLock, pages: pages)
         } catch {
             fileLock?.release()
             // Where there was no room, moving the log would use up what is kept for another try.
@@ -170,7 +148,6 @@ public final class Store {
         self.location = location
         self.options = options
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
-        if case .file = location, !options.simulated { pageWatch = PageWatch(reservation?.readWitness()) } else { pageWatch = nil }
         self.connection = connection
         self.context = context
         context.recorder = options.feed.map { ChangeRecorder($0) }
@@ -213,18 +190,16 @@ public final class Store {
     public func close() {
         guard !isClosed else { return }
         // SQLite moves the log when it closes the database.
-        if fileWatch != nil { lookAfterFile() }
+        if files.isWatching { lookAfterFile() }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
         moveLogAtEnd()
-        releaseVersions()
-        reservation?.close()
+        if failure == nil { numbers.release(heard: ledger.head(of: actor)) }
+        numbers.reservation?.close()
         context.phase = .own
         connection.rollBack()
         catalog.dropStatements()
-        fileLock?.release()
-        connection.close()
-        lock = nil
+        files.close(connection)
     }
 
     public var interrupter: Interrupter { connection.interrupter }
@@ -242,7 +217,7 @@ public final class Store {
     public func readers() throws(StoreError) -> ReaderSource {
         try checkUsable()
         try shareMemory()
-        return ReaderSource(location: location, options: options, epoch: schemaEpoch, notes: ledgerNotes)
+        return ReaderSource(location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes)
     }
 
     /// Lets others at a database in memory that was this connection's alone.
@@ -303,7 +278,7 @@ public final class Store {
     func note(_ error: StoreError) {
         guard error.isFatal, failure == nil else { return }
         // A file that somebody has overwritten looks damaged.
-        if fileWatch != nil, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
+        if files.isWatching, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
         failure = failure ?? error
     }
 
@@ -321,13 +296,13 @@ public final class Store {
             return result
         } catch {
             context.phase = .own
-            if isCommitting { burnVersion() }
+            if isCommitting { numbers.burn() }
             isCommitting = false
             connection.rollBack()
             context.buffer.clear()
             context.recorder?.end()
             context.setCapturing(true)
-            unwrittenVersions = Self.unwrittenVersionLimit
+            unwritten.doubtOwnRanges()
             note(error)
             if failure == nil {
                 try restoreClocks(changes: changes)
@@ -340,9 +315,7 @@ public final class Store {
     /// Begins a transaction that holds the write lock from the start.
     func beginWriting() throws(StoreError) {
         try connection.statement(.begin).run()
-        if formerLog != nil, connection.takeLogBeginning() { witnessNewLog() }
-        formerLog = pageWatch?.willWrite(connection)
-        if formerLog != nil { _ = connection.takeLogBeginning() }
+        files.willWrite(connection, numbers.reservation)
         try noticeOtherWriters()
         if let recorder = context.recorder { try beginRecording(recorder) }
     }
@@ -353,17 +326,11 @@ public final class Store {
             hasNewSchema = false
             schemaEpoch.advance()
         }
-        pagerVersion = connection.pagerVersion
-        witnessNewLog()
+        files.hasCommitted(connection, numbers.reservation)
         moveLongLog()
     }
 
-    /// Notes what a log has found that our transaction has begun anew.
-    private func witnessNewLog() {
-        guard let former = formerLog else { return }
-        formerLog = nil
-        if let witness = pageWatch?.hasWritten(connection, former: former) { reservation?.write(witness) }
-    }
+    // MARK: What is kept in memory, read again
 
     func reloadMemory() throws(StoreError) {
         savedMembers = nil
@@ -378,9 +345,9 @@ public final class Store {
     /// All pages were replaced, by those of a database with our actor and generation.
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
-        postponed = PostponedRanges()
-        ledgerNotes.forget()
-        dataVersion = try connection.integer("PRAGMA data_version")
+        unwritten.postponed = PostponedRanges()
+        unwritten.notes.forget()
+        try files.acceptAll(connection)
         try history.reload(connection)
         try sites.reload(connection)
         guard let site = sites.ordinal(of: actor) else {
@@ -407,24 +374,9 @@ public final class Store {
     }
 
     func reloadLedger() throws(StoreError) {
-        // Whatever the last run left unwritten is written with the next transaction.
-        unwrittenVersions = Self.unwrittenVersionLimit
-        ledger = try Self.readLedger(connection, sites)
-        writtenEnds = try Bookkeeping.readWrittenEnds(connection, sites: sites.count)
-        foundByRow = countPastEnds()
-        for (site, versions) in postponed.sites {
-            for range in versions.ranges { ledger.apply(.completed(sites.actors[site], versions: range)) }
-        }
+        ledger = try unwritten.reload(connection, sites, ownSite: ownSite)
         waiting = try SchemaBookkeeping.readWaitingTotals(connection)
         buffered = BufferedBytes()
-    }
-
-    static func readLedger(_ connection: Connection, _ sites: SiteTable) throws(StoreError) -> VersionLedger {
-        var loaded = VersionLedger()
-        for (site, actor) in sites.actors.enumerated() {
-            try loaded.read(actor, site: site, from: connection)
-        }
-        return loaded
     }
 
     /// Timestamps never fall behind our own last transaction, even when the system's clock was set back while we were away.

@@ -47,15 +47,15 @@ public final class StoreReader {
         self.options = options
         self.epoch = epoch
         knownEpoch = epoch.current
-        connection = try Connection(location, readOnly: true, userStatementLimit: options.simulated ? 4 : 64)
+        connection = try Connection(location, readOnly: true, userStatementLimit: options.scale.readerStatements)
         clocks = ReaderClocks(connection)
         do throws(StoreError) {
-            if options.simulated { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
-            sqlite3_busy_timeout(connection.handle, options.simulated ? 0 : 5_000)
+            if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
+            sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
             try connection.execute("PRAGMA query_only = ON")
             // Large sorts go to the disk.
-            try connection.execute("PRAGMA temp_store = \(options.simulated ? "MEMORY" : "FILE")")
-            try connection.execute("PRAGMA cache_size = -\(options.simulated ? 64 : min(options.cacheKiB, options.readerCacheKiB))")
+            try connection.execute("PRAGMA temp_store = \(options.scale.spills ? "FILE" : "MEMORY")")
+            try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
             if case .file = location { try connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
             AllowedSQL.dropModules(of: connection)
             tables = try QueryTables(clocks, limits: options.limits, notes: notes)

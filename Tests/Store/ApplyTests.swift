@@ -346,10 +346,10 @@ struct ApplyTests {
         func written() throws -> IntervalSet {
             try Bookkeeping.readComplete(other.connection, site: try #require(other.sites.ordinal(of: writer.actor)))
         }
-        let before = other.writtenRows
+        let before = other.connection.writtenRows
         other.take(stale[0])
         other.take(stale[2], [EmptyVersions(actor: writer.actor, versions: 3...3)])
-        #expect(other.writtenRows == before)
+        #expect(other.connection.writtenRows == before)
         #expect(other.ledger[writer.actor]?.complete.ranges == [1...4, (last + 1)...(last + 1)])
         #expect(try written().ranges == [1...1, (last + 1)...(last + 1)])
         // Memory is read again after a failure, and goes on knowing.

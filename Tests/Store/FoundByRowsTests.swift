@@ -33,7 +33,7 @@ struct FoundByRowsTests {
         #expect(other.ledger[writer.actor]?.complete.ranges == [1...3, 5...6])
         other.take(versions[7])
         #expect(try ranges() == [])
-        #expect(other.foundByRow == 6)
+        #expect(other.unwritten.foundByRow == 6)
         // A range without rows goes past versions that have some: theirs are written with it.
         let empty = EmptyVersions(actor: writer.actor, versions: 20...21)
         other.take([], [empty])
@@ -49,7 +49,7 @@ struct FoundByRowsTests {
         // A failure takes back what was noted of the ranges as well.
         #expect(throws: StoreError.self) {
             try other.write(changesMemory: true) { () throws(StoreError) in
-                try other.writeRangesPastEnds()
+                try other.unwritten.writeFoundByRows(other.books)
                 throw .interrupted
             }
         }
@@ -77,12 +77,12 @@ struct FoundByRowsTests {
         for number in 1...9 { versions.append(try writer.run("INSERT OR REPLACE INTO t VALUES (1, 'v', \(number))").chunks) }
         // The first two are missing, so that the range does not begin with the first version; it is written up to the fifth.
         for index in 2...4 { other.take(versions[index]) }
-        try other.write { () throws(StoreError) in try other.writeRangesPastEnds() }
+        try other.write { () throws(StoreError) in try other.unwritten.writeFoundByRows(other.books) }
         for index in 5...8 { other.take(versions[index]) }
         #expect(try other.text("SELECT first || '-' || last FROM __patina_ledger WHERE site = 1") == ["3-5"])
         other.close()
         other = try harness.store(2)
-        #expect(other.foundByRow == 4)
+        #expect(other.unwritten.foundByRow == 4)
         while try other.maintain(.keyLists) {}
         #expect(other.ledger[writer.actor]?.complete.ranges == [3...9])
         try other.expectSound()
@@ -94,7 +94,9 @@ struct FoundByRowsTests {
         let (writer, other) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
         defer { for store in [writer, other] { store.close() } }
         var versions: [[Chunk]] = []
-        for number in 0...Store.foundByRowLimit { versions.append(try writer.run("INSERT INTO t VALUES (\(number), 'v', 1)").chunks) }
+        for number in 0...UnwrittenRanges.foundByRowLimit {
+            versions.append(try writer.run("INSERT INTO t VALUES (\(number), 'v', 1)").chunks)
+        }
         for chunks in versions.dropLast() { other.take(chunks) }
         #expect(try other.text("SELECT count(*) FROM __patina_ledger") == ["0"])
         other.take(versions[versions.count - 1])

@@ -67,6 +67,12 @@ extension AbsentVersions {
 }
 
 extension VersionLedger {
+    /// What the database says of all actors.
+    init(_ connection: Connection, _ sites: SiteTable) throws(StoreError) {
+        self.init()
+        for (site, actor) in sites.actors.enumerated() { try read(actor, site: site, from: connection) }
+    }
+
     /// Adds what the database says of an actor's versions.
     mutating func read(_ actor: ActorID, site: Int, from connection: Connection) throws(StoreError) {
         for range in try Bookkeeping.readComplete(connection, site: site).ranges { apply(.completed(actor, versions: range)) }

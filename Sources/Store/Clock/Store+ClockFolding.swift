@@ -131,7 +131,7 @@ extension Store {
     var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
 
     /// How many clocks may wait in memory.
-    var unfoldedLimit: Int { options.simulated ? min(options.unfoldedClocks, 1_024) : options.unfoldedClocks }
+    var unfoldedLimit: Int { options.scale.unfoldedClocks }
 
     /// Brings the clocks that local versions left in their logs into their tables
     /// (`docs/storage-format.md`, "Clocks that are not folded yet").

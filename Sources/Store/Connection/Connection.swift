@@ -226,13 +226,6 @@ package final class Connection {
 
     // MARK: State and errors
 
-    /// Changes whenever the database does, by whomever; valid within a transaction and right after one.
-    var pagerVersion: UInt32 {
-        var version: UInt32 = 0
-        sqlite3_file_control(handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
-        return version
-    }
-
     /// Bytes of a database file that are read without system calls: as many as SQLite maps. Of a larger file the rest is read by calls.
     static let mappedBytes = 2_147_418_112
 

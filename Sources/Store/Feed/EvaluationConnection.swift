@@ -31,12 +31,11 @@ package final class EvaluationConnection {
         self.sortsOnDisk = sortsOnDisk
         let connection = try Connection(location, readOnly: true, userStatementLimit: 0, watchesClock: true)
         do throws(StoreError) {
-            if options.simulated { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
-            sqlite3_busy_timeout(connection.handle, options.simulated ? 0 : 5_000)
+            if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
+            sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
             try connection.execute("PRAGMA temp_store = \(sortsOnDisk ? "FILE" : "MEMORY")")
             // A commit elsewhere empties the cache; with a memory map it would give up the map, which costs more.
-            let cacheKiB = options.simulated ? 64 : min(options.cacheKiB, options.readerCacheKiB)
-            try connection.execute("PRAGMA cache_size = -\(cacheKiB)")
+            try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
             AllowedSQL.dropModules(of: connection)
             try QueryFunctions.install(on: connection)
             begin = try connection.prepareUncached("BEGIN")

@@ -190,9 +190,6 @@ extension Connection {
 extension Store {
     /// Pages of the write-ahead log from which on somebody should move them: 4 MB. A longer log makes reads slower and opening longer.
     public static var checkpointPages: Int { 1_024 }
-    /// The same for a store without a `Checkpointer`, which moves them itself after a commit; fewer in a simulation, so that small
-    /// databases meet checkpoints too.
-    private static func ownCheckpointPages(_ options: StoreOptions) -> Int { options.simulated ? 200 : 1_000 }
 
     /// Pages that the writer moves at once, so that the log can begin anew: half a megabyte to copy, and two syncs of as much. More only
     /// when the log has become long because the disk does not keep up with the writer: a thirty-second of the log, at most 2 MB.
@@ -201,7 +198,7 @@ extension Store {
     /// A connection that moves the log's pages beside this one; see `StoreOptions.leavesCheckpoints`.
     public func makeCheckpointer() throws(StoreError) -> Checkpointer {
         try checkUsable()
-        return try Checkpointer(location, options: options, watch: pageWatch)
+        return try Checkpointer(location, options: options, watch: files.pages)
     }
 
     /// `StoreOptions.leavesCheckpoints`, of a database that has a log.
@@ -231,20 +228,20 @@ extension Store {
     }
 
     func moveLog() throws(StoreError) -> Checkpointer.Outcome {
-        try connection.checkpoint(noting: reservation, index: LogIndex(connection), options.synchronous, pageWatch)
+        try connection.checkpoint(noting: numbers.reservation, index: LogIndex(connection), options.synchronous, files.pages)
     }
 
     /// Right after a commit, where nobody else moves the log. The transaction has succeeded, whatever comes of it; what failed is tried
     /// again after the next.
     func moveLongLog() {
-        guard !options.leavesCheckpoints, context.logPages >= Self.ownCheckpointPages(options) else { return }
+        guard !options.leavesCheckpoints, context.logPages >= options.scale.checkpointPages else { return }
         context.forgetLog()
         do throws(StoreError) { _ = try moveLog() } catch { note(error) }
     }
 
     /// SQLite takes the log away with the last connection, and moves it before. Then it is moved with its mark, as always.
     func moveLogAtEnd() {
-        guard failure == nil, reservation != nil, !connection.isInTransaction else { return }
+        guard failure == nil, numbers.reservation != nil, !connection.isInTransaction else { return }
         _ = try? moveLog()
         if !connection.hasRoomForLog { connection.leaveLog() }
     }

@@ -4,15 +4,7 @@ extension Store {
     /// Somebody else committed, past the guards: what we know from reading earlier may be stale.
     func noticeOtherWriters() throws(StoreError) {
         // Where nobody needs to be kept from writing, nobody writes.
-        guard options.guardsTables else { return }
-        // Also moves with our own commits, so that it can only say that nothing has happened; but that it says at once.
-        let now = connection.pagerVersion
-        guard now != pagerVersion else { return }
-        let version = try Self.readDataVersion(connection)
-        guard version != dataVersion else {
-            pagerVersion = now
-            return
-        }
+        guard options.guardsTables, let commits = try files.commitsOfOthers(connection) else { return }
         context.recorder?.hasForeignChanges = true
         let (known, actors) = (ledger, sites.actors)
         do throws(StoreError) {
@@ -26,7 +18,7 @@ extension Store {
             ledger = known
             throw error
         }
-        (pagerVersion, dataVersion) = (now, version)
+        files.accept(commits)
     }
 
     private var putBack: StoreError {
@@ -38,7 +30,7 @@ extension Store {
 
     /// Finds out whether somebody put the database back by way of SQLite, which no look at the files shows.
     func lookForOtherWriters() {
-        guard let version = try? Self.readDataVersion(connection), version != dataVersion else { return }
+        guard files.haveOthersCommitted(connection) else { return }
         do throws(StoreError) {
             try connection.statement(.beginReading).run()
             try noticeOtherWriters()
@@ -48,11 +40,5 @@ extension Store {
             connection.rollBack()
             if error.isFatal { failure = failure ?? error }
         }
-    }
-
-    static func readDataVersion(_ connection: Connection) throws(StoreError) -> Int64 {
-        let statement = try connection.statement(.dataVersion)
-        defer { statement.reset() }
-        return try statement.step() ? statement.integer(0) : 0
     }
 }

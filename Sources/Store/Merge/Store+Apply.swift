@@ -23,7 +23,7 @@ extension Store {
         var (isPostponed, isFoundByRows) = (false, false)
         let result = try write(changesMemory: true) { () throws(StoreError) in
             context.stopCapturing()
-            let before = writtenRows
+            let before = connection.writtenRows
             var rest = chunks[...]
             while let chunk = rest.first {
                 // The pieces of a version mostly come one behind the other.
@@ -36,27 +36,24 @@ extension Store {
             for empty in empties { try batch.apply(empty) }
             if options.marksInsertions { try batch.applyRefusedAgain(chunks) }
             // Nothing but knowledge: the transaction ends without a write.
-            isPostponed = writtenRows == before && batch.isPostponable && postponed.count < PostponedRanges.limit
+            isPostponed = connection.writtenRows == before && batch.isPostponable && unwritten.postponed.count < PostponedRanges.limit
             // Or all that became complete can be told from its rows: a page less to touch.
-            isFoundByRows = !isPostponed && batch.isPostponable && batch.allHaveRows && postponed.isEmpty && areFoundByRows(batch.completed)
+            isFoundByRows = !isPostponed && batch.isPostponable && batch.allHaveRows && unwritten.areFoundByRows(batch.completed)
             if !isPostponed, !isFoundByRows {
                 try batch.writeRanges()
-                if foundByRow >= Self.foundByRowLimit / 2 {
-                    try writeRangesPastEnds()
-                    foundByRow = 0
-                }
+                if unwritten.foundByRow >= UnwrittenRanges.foundByRowLimit / 2 { try unwritten.writeFoundByRows(books) }
             }
             context.setCapturing(true)
             return StoreResult.applied(changes: batch.changes, refused: batch.refused)
         }
-        if isFoundByRows { leaveToRows(batch.completed) }
-        if isPostponed { postponed.add(batch.completed) } else { postponed = PostponedRanges() }
+        if isFoundByRows { unwritten.leaveToRows(batch.completed) }
+        if isPostponed { unwritten.postponed.add(batch.completed) } else { unwritten.postponed = PostponedRanges() }
         return result
     }
 
     /// Cuts what a peer says to the version numbers that exist.
     private func clamped(_ empty: EmptyVersions) -> EmptyVersions? {
-        let (first, last) = (max(empty.versions.lowerBound, 1), min(empty.versions.upperBound, acceptedVersions(of: empty.actor)))
+        let (first, last) = (max(empty.versions.lowerBound, 1), min(empty.versions.upperBound, numbers.accepted(of: empty.actor)))
         return first <= last ? EmptyVersions(actor: empty.actor, versions: first...last) : nil
     }
 
@@ -86,7 +83,7 @@ struct ApplyBatch {
     /// Merges a version of which all pieces are there at once, without buffering any of them. False, and nothing happened, when that is not
     /// the plain case: the pieces are then to be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
-        guard !usesSavepoints, let last = pieces.last, last.id.version <= store.acceptedVersions(of: last.id.actor),
+        guard !usesSavepoints, let last = pieces.last, last.id.version <= store.numbers.accepted(of: last.id.actor),
             last.id.lastSequence < CellRun.counterLimit, store.ledger[last.id.actor]?.partials[last.id.version] == nil,
             pieces.allSatisfy({ $0.id.lastSequence == last.id.lastSequence && !store.ledger.contains($0.id) })
         else { return false }
@@ -178,7 +175,9 @@ struct ApplyBatch {
     }
 
     /// Writes the ranges of complete versions that grew, now or earlier.
-    func writeRanges() throws(StoreError) { try store.writeRanges(of: PostponedRanges.union(store.postponed.sites, completed)) }
+    func writeRanges() throws(StoreError) {
+        try store.unwritten.write(PostponedRanges.union(store.unwritten.postponed.sites, completed), store.books)
+    }
 
     /// Our own versions decide about the numbers of those to come.
     var isPostponable: Bool { !completed.isEmpty && completed.allSatisfy { $0.site != store.ownSite } }
@@ -200,7 +199,7 @@ struct ApplyBatch {
 
     private mutating func merge(_ chunk: Chunk) throws(MergeFailure) {
         let id = chunk.id
-        let limit = store.acceptedVersions(of: id.actor)
+        let limit = store.numbers.accepted(of: id.actor)
         guard id.version <= limit else { throw .refused("version \(id.version) is over the limit of \(limit)") }
         guard id.lastSequence < CellRun.counterLimit else { throw .refused("sequence number \(id.lastSequence) is over the limit") }
         let partial = store.ledger[id.actor]?.partials[id.version]

@@ -63,7 +63,7 @@ extension Store {
             return version
         }
         let floor = min(floor, Bookkeeping.lastVersion - 1)
-        try leapVersions()
+        try numbers.leap(heard: ledger.head(of: actor), wall: options.wallClock())
         return try reissue(site: ownSite, above: floor)
     }
 

@@ -1,0 +1,36 @@
+/// The sizes that differ between the one store of an agent and the thousands of a simulation.
+struct StoreScale {
+    let pageBytes: Int
+    /// Bounds of the page caches.
+    let writerCacheKiB: Int
+    let readerCacheKiB: Int
+    /// Statements of clients that a connection keeps compiled.
+    let writerStatements: Int
+    let readerStatements: Int
+    /// How long a reader waits for a lock. In a simulation nobody could give it up meanwhile.
+    let busyMilliseconds: CInt
+    /// Pages in the log after which a commit moves them, where no `Checkpointer` does. Small databases are to meet that, too.
+    let checkpointPages: Int
+    /// As `StoreOptions.unfoldedClocks`.
+    let unfoldedClocks: Int
+    /// Each connection has SQLite's pool for small allocations.
+    let hasLookaside: Bool
+    /// Sorts and changed pages for which the cache has no room go to the disk.
+    let spills: Bool
+}
+
+extension StoreOptions {
+    @inline(__always)
+    var scale: StoreScale {
+        if simulated {
+            StoreScale(
+                pageBytes: 1_024, writerCacheKiB: 32, readerCacheKiB: 64, writerStatements: 8, readerStatements: 4, busyMilliseconds: 0,
+                checkpointPages: 200, unfoldedClocks: min(unfoldedClocks, 1_024), hasLookaside: false, spills: false)
+        } else {
+            StoreScale(
+                pageBytes: 4_096, writerCacheKiB: cacheKiB, readerCacheKiB: min(cacheKiB, readerCacheKiB), writerStatements: 128,
+                readerStatements: 64, busyMilliseconds: 5_000, checkpointPages: 1_000, unfoldedClocks: unfoldedClocks, hasLookaside: true,
+                spills: true)
+        }
+    }
+}

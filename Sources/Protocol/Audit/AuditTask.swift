@@ -152,22 +152,3 @@ extension AuditTask {
     /// Bytes of rows in one answer, about.
     package static let answerBytes = 256 * 1_024
 }
-
-extension StoreResult {
-    /// The answer to an audit. It travels as a chunk of nobody's, because programs switch over all kinds of results.
-    package static func audited(_ result: AuditResult) -> StoreResult {
-        var writer = ByteWriter()
-        writer.write(result)
-        guard let id = ChunkID(actor: ActorID(high: 0, low: 0), version: 1, sequences: 0...0, lastSequence: 0) else {
-            preconditionFailure("version 1 has a sequence number 0")
-        }
-        return .read(chunks: [Chunk(id: id, timestamp: HybridTimestamp(ntp64: 0), body: writer.bytes)], empties: [], remaining: [])
-    }
-
-    /// What the store answered to an audit; nil when it failed.
-    package var audit: AuditResult? {
-        guard case .read(let chunks, _, _) = self, let chunk = chunks.first, chunk.id.actor == ActorID(high: 0, low: 0) else { return nil }
-        var reader = ByteReader(chunk.body)
-        return try? reader.readAuditResult()
-    }
-}

@@ -3,9 +3,9 @@
 /// A node is a function of what it is made of and of the events that it is handed, so its log replays through the same `Node` to the
 /// same effects. The engine writes one log for each life of a node with `EventLogWriter`; `EventLogReader` reads it.
 public enum EventLog {
-    /// Raised whenever the layout changes, which it does with every case of `Event` and `Effect` and every field of
-    /// `NodeConfiguration` that comes or goes. A reader of another format refuses the log.
-    public static let format: UInt8 = 7
+    /// Raised whenever the layout changes, which it does with every field of `NodeConfiguration` that comes or goes, and when the same
+    /// events are meant to have other effects. A reader of another format refuses the log.
+    public static let format: UInt8 = 8
     /// The first bytes of a log; the format follows.
     public static let magic: [UInt8] = Array("PatinaEv".utf8)
     /// Bytes of one record at most. A node whose event and effects take more can be recorded up to that event.
@@ -52,6 +52,8 @@ public struct EventLogHeader: Hashable, Sendable {
     public var ledger: VersionLedger
     /// The members that were persisted.
     public var members: [MemberRecord]
+    /// What the node was told by `Node.recall(absentVersions:)`.
+    public var absentVersions: [UInt8] = []
 
     public init(
         build: String, wall: Int64, start: Instant, detail: EffectDetail, configuration: NodeConfiguration, ledger: VersionLedger,

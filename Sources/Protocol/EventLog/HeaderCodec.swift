@@ -8,6 +8,7 @@ extension ByteWriter {
         write(header.configuration)
         write(header.ledger)
         writeList(header.members) { $0.write($1) }
+        writeBytes(header.absentVersions)
     }
 
     private mutating func write(_ configuration: NodeConfiguration) {
@@ -78,8 +79,10 @@ extension ByteReader {
         let detail: EventLogHeader.EffectDetail = try readCase("detail of the effects")
         let configuration = try readConfiguration()
         let ledger = try readLedger()
-        return EventLogHeader(
+        var header = EventLogHeader(
             build: name, wall: wall, start: start, detail: detail, configuration: configuration, ledger: ledger, members: try readMembers())
+        header.absentVersions = Array(try readBytes())
+        return header
     }
 
     private mutating func readConfiguration() throws(MalformedInput) -> NodeConfiguration {

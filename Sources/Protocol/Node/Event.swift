@@ -27,16 +27,6 @@ public enum Event: Hashable, Sendable {
     case commanded(Command)
 }
 
-extension Event {
-    /// Somebody wants all rows to be compared with those of other members, now; `NodeStatus.audit` tells what comes of it. A change of
-    /// nothing, because programs switch over all kinds of events.
-    public static let auditWanted = Event.storeChanged([])
-
-    /// Others reach this node at another address from now on: it tells them, and joins again from there. A session that the node would have
-    /// opened with itself, which no peer can bring about.
-    public static func addressChanged(_ address: Address) -> Event { .sessionOpened(SessionID(.node, .max), from: address) }
-}
-
 /// A bidirectional stream. The node numbers the ones that it opens upwards from zero with `initiator == .node`;
 /// the engine numbers those that peers open, with `initiator == .peer`.
 public struct SessionID: Hashable, Sendable, Comparable {

@@ -11,6 +11,8 @@ struct MemberList: Sendable {
 
     init(saved: [MemberRecord]) { persisted = saved.sorted { $0.actor < $1.actor } }
 
+    func hasNobody(but own: ActorID) -> Bool { persisted.allSatisfy { $0.actor == own } }
+
     /// The list to persist now; nil when nothing is to be done.
     mutating func next(_ members: [MemberRecord]) -> [MemberRecord]? {
         guard !isSaving, members != persisted else { return nil }

@@ -15,6 +15,8 @@ extension Node {
             sync.memberUp(record.actor, now: now, into: &syncOutputs)
             sync.absent.memberSpoke(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
+            // Without the first one a crash would leave nobody to go back to.
+            if !memberList.isSaving, memberList.hasNobody(but: configuration.actor) { saveMembers(into: &effects) }
         case .memberDown(let record), .memberLeft(let record):
             confirmations.departed(record.actor, into: &effects)
         case .memberSuspected, .refuted, .left, .versionApplied, .malformed, .chunkRefused, .storeFailed, .confirmed:
@@ -34,6 +36,10 @@ extension Node {
             sync.absent.look(at: ledger)
             effects.append(.schedule(.node(.maintenance), at: now + configuration.maintenanceInterval))
         }
+        saveMembers(into: &effects)
+    }
+
+    private mutating func saveMembers(into effects: inout Effects) {
         let sample = MemberList.sample(
             of: membership.members, absent: membership.absent, by: configuration.actor, limit: configuration.limits.savedMembers)
         guard let list = memberList.next(sample) else { return }

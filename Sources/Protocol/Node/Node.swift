@@ -77,6 +77,7 @@ public struct Node: ~Copyable {
     /// because of a peer's input. Traps when the engine breaks its side of the contract: an answer of the store to a question
     /// that was not asked, or a local transaction of another actor.
     public mutating func handle(_ event: Event, now: Instant, into effects: inout Effects) {
+        if let errand = event.errand { return handle(errand, now: now, into: &effects) }
         if configuration.chaos.isOn { tellDigest(now: now) }
         switch event {
         case .started:
@@ -87,7 +88,6 @@ public struct Node: ~Copyable {
             receive(bytes, from: sender, isDatagram: true, now: now, into: &effects)
         case .messageReceived(let sender, let bytes):
             receive(bytes, from: sender, isDatagram: false, now: now, into: &effects)
-        case .sessionOpened(let id, let address) where id.initiator == .node: move(to: address, now: now)
         case .sessionOpened(let id, let sender): toSync(.sessionOpened(id, from: sender), now)
         case .sessionReceived(let id, let bytes): toSync(.sessionReceived(id, bytes: bytes), now)
         case .sessionFinished(let id): toSync(.sessionFinished(id), now)
@@ -104,13 +104,27 @@ public struct Node: ~Copyable {
         case .deadlinePassed(.node(let timer)): passed(timer, now: now, into: &effects)
         case .transactionCommitted(let chunks): committed(chunks, now: now)
         case .stored(let token, let result): stored(token, result, now: now, into: &effects)
-        case .auditWanted: toSync(.auditWanted, now)
         case .storeChanged(let changes): storeChanged(changes, now: now, into: &effects)
         case .commanded(.leave): toMembership(.leaveRequested, now)
         case .commanded(.rejoin): toMembership(.rejoinRequested, now)
         case .commanded(.confirm(let request)):
             confirmations.begin(request, among: membership.all, unheard: membership.unheard, now: now, into: &effects)
         }
+        route(now: now, into: &effects)
+    }
+
+    /// As above, for an errand.
+    package mutating func handle(_ errand: Errand, now: Instant, into effects: inout Effects) {
+        if configuration.chaos.isOn { tellDigest(now: now) }
+        switch errand {
+        case .audit: toSync(.auditWanted, now)
+        case .move(let address): move(to: address, now: now)
+        }
+        route(now: now, into: &effects)
+    }
+
+    /// Steps 2 to 8.
+    private mutating func route(now: Instant, into effects: inout Effects) {
         routeMembership(now: now, into: &effects)
         tellMisplaced(into: &effects)
         routeBroadcast(now: now, into: &effects)

@@ -20,7 +20,7 @@ public struct ReadRequest: Hashable, Sendable {
     public var wants: [Want]
     /// Stop before the chunk that would exceed this many body bytes, but send at least one.
     public var byteLimit: Int
-    /// In place of versions: what an audit asks. The operation rides here, because programs switch over all kinds of `StoreOperation`.
+    /// In place of versions: the rows that an audit asks for, of its own store or of a peer's.
     package var audit: AuditTask? {
         get { if case .task(let task)? = apart { task } else { nil } }
         set { apart = newValue.map { .task($0) } }
@@ -90,9 +90,4 @@ extension RefusedChunk {
 
     /// Offering it again is of no use before the schema changes.
     package var isUnfitting: Bool { reason.hasSuffix(Self.unfittingMark) }
-}
-
-extension LedgerChange {
-    /// The store has another schema, and may take what it refused. A change of nothing, because programs switch over all kinds of changes.
-    package static let schemaChanged = LedgerChange.completed(ActorID(high: 0, low: 0), versions: 0...0)
 }

@@ -37,6 +37,11 @@ final class NodeDriver: @unchecked Sendable {
         let members: MemberWriter
     }
 
+    private enum Input {
+        case event(Event)
+        case errand(Errand)
+    }
+
     let loop: EventLoop
     /// Completed when the farewell is on its way.
     let left = OneShot<Void>()
@@ -51,7 +56,7 @@ final class NodeDriver: @unchecked Sendable {
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
     /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
-    private var backlog = Queue<Event>()
+    private var backlog = Queue<Input>()
     private var isHandling = false
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
@@ -59,8 +64,6 @@ final class NodeDriver: @unchecked Sendable {
     private(set) var keeper: AddressKeeper?
     /// The configuration names others, or the node knew some when it ended last.
     private(set) var expectsOthers = false
-    /// Others are written down, to be found again after a crash.
-    private var knowsOthers = false
     private var isRepeatingAudit = false
     /// What is known of absent versions will be written soon.
     private var isKeepingAbsent = false
@@ -78,8 +81,7 @@ final class NodeDriver: @unchecked Sendable {
     func start(_ start: Start) {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver starts once")
-        knowsOthers = start.members.contains { $0.actor != start.node.actor }
-        expectsOthers = knowsOthers || !configuration.bootstrap.isEmpty
+        expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
         keeper = AddressKeeper(
             bound: start.transport.localAddress, isChoosing: configuration.advertised == nil, bootstrap: start.resolver.literalEntries,
             driver: self, logger: logger)
@@ -93,7 +95,9 @@ final class NodeDriver: @unchecked Sendable {
             writer: start.writer, readers: start.readers, recorder: start.recorder,
             members: MemberWriter(start.writer, loop: loop, logger: logger))
         running?.node.recall(absentVersions: start.absentVersions)
-        start.recorder?.begin(start.node, ledger: start.ledger, members: start.members, wall: systemWallClock(), now: .now)
+        start.recorder?.begin(
+            start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
+            now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
         loop.schedule(after: NodeWatch.patienceForOthers) { [weak self] in self?.tellIfAlone() }
         lookAtCertificates()
@@ -121,20 +125,30 @@ final class NodeDriver: @unchecked Sendable {
     // MARK: Events in
 
     /// Hands an event to the node and does what the node wants, then the same with what happened meanwhile.
-    func deliver(_ event: Event) {
+    func deliver(_ event: Event) { take(.event(event)) }
+
+    func send(on errand: Errand) { take(.errand(errand)) }
+
+    private func take(_ input: Input) {
         loop.preconditionCurrent()
         guard running != nil else { return }
-        backlog.append(event)
+        backlog.append(input)
         handleBacklog()
     }
 
     private func handleBacklog() {
         guard !isHandling else { return }
         isHandling = true
-        while running != nil, let event = backlog.popFirst() {
+        while running != nil, let input = backlog.popFirst() {
             let now = Instant.now
-            running?.node.handle(event, now: now, into: &effects)
-            running?.recorder?.append(event, now: now, effects: effects.items)
+            switch input {
+            case .event(let event):
+                running?.node.handle(event, now: now, into: &effects)
+                running?.recorder?.append(event, now: now, effects: effects.items)
+            case .errand(let errand):
+                running?.node.handle(errand, now: now, into: &effects)
+                running?.recorder?.append(Event(errand), now: now, effects: effects.items)
+            }
             effects.drain {
                 perform($0, now: now)
             } thenNews: {
@@ -220,7 +234,7 @@ final class NodeDriver: @unchecked Sendable {
         self.address.withLock { $0 = address }
         lookAtCertificates()
         closeConnections()
-        deliver(.addressChanged(address))
+        send(on: .move(to: address))
     }
 
     /// The certificates may be others, or the address that they have to name.
@@ -286,18 +300,14 @@ final class NodeDriver: @unchecked Sendable {
         let now = Instant.now
         notePause(now: now)
         alarm = nil
-        while let timer = timers.popDue(now: now) { backlog.append(.deadlinePassed(timer)) }
+        while let timer = timers.popDue(now: now) { backlog.append(.event(.deadlinePassed(timer))) }
         handleBacklog()
     }
 
     private func tell(_ notice: Notice, now: Instant) {
         watch?.hear(notice, among: members, now: now)
         switch notice {
-        case .memberUp(let member):
-            // Later ones are written with others that come at the same time. Without the first a crash would leave nobody to go back to.
-            if !knowsOthers { deliver(.deadlinePassed(.node(.saveMembers))) }
-            knowsOthers = true
-            keeper?.met(member)
+        case .memberUp(let member): keeper?.met(member)
         case .memberSuspected(let member): running?.transport.renewConnections(to: member.address)
         case .memberDown: tellIfAlone()
         case .left: left.complete(())

@@ -60,10 +60,13 @@ final class EventRecorder: Sendable {
     // MARK: On the event loop
 
     /// The node begins its life.
-    func begin(_ node: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord], wall: Int64, now: Instant) {
-        let header = EventLogHeader(
+    func begin(
+        _ node: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord], absentVersions: [UInt8] = [], wall: Int64, now: Instant
+    ) {
+        var header = EventLogHeader(
             build: configuration.build, wall: wall, start: now, detail: configuration.detail, configuration: node, ledger: ledger,
             members: members)
+        header.absentVersions = absentVersions
         let limit = configuration.limitBytes
         state.withLockSignalling { state in
             state.writer = EventLogWriter(header, limitBytes: limit)

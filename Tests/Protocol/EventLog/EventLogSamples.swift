@@ -99,9 +99,11 @@ enum EventLogSamples {
         ledger.apply(.buffered(Sample.id(1, 450, 2...3, of: 9)))
         ledger.apply(.buffered(Sample.id(1, 450, 7...7, of: 9)))
         ledger.apply(.buffered(Sample.id(2, 1, 0...0, of: far)))
-        return EventLogHeader(
+        var header = EventLogHeader(
             build: "patina 0.1.0", wall: 1_767_225_600_000_000_000, start: .at(milliseconds: 77), detail: .whole,
             configuration: configuration, ledger: ledger, members: Sample.members(2))
+        header.absentVersions = [1, 2, 3]
+        return header
     }()
 
     // The compiler objects below when a case is added, and the test until there is a sample of it.

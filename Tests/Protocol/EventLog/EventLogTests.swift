@@ -340,7 +340,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "f534e646606210911509bc815316eae0")
+        #expect("\(hasher.finish())" == "bf6f07d2ac66ad6ba1db92c14aeb5d2b")
     }
 }
 

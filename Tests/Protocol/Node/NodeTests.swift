@@ -216,6 +216,18 @@ import Testing
         #expect(effects.contains { if case .store(.saveMembers([Sample.record(0)]), _) = $0 { true } else { false } })
     }
 
+    @Test("node: the first other member is persisted at once")
+    func firstMember() {
+        let cluster = TestCluster(3) { $0.memberSaveDelay = .seconds(3_600) }
+        var saved: [Int: [MemberRecord]] = [:]
+        cluster.filter = { node, effect in
+            if case .store(.saveMembers(let members), _) = effect { #expect(saved.updateValue(members, forKey: node) == nil) }
+            return true
+        }
+        cluster.run(for: .seconds(5))
+        #expect((0..<3).allSatisfy { saved[$0]?.count ?? 0 > 1 })
+    }
+
     // MARK: Hostile input
 
     /// Real messages, datagrams and session bytes, taken from a cluster at work.

@@ -2,8 +2,16 @@ import PatinaProtocol
 
 /// Events and effects in one line each, for people: bytes are a number of them and a short digest, so that two that differ look different.
 enum EventWords {
+    private static func of(_ errand: Errand) -> String {
+        switch errand {
+        case .audit: "an audit is wanted"
+        case .move(let address): "the node's address is \(address) now"
+        }
+    }
+
     static func of(_ event: Event) -> String {
-        switch event {
+        if let errand = event.errand { return of(errand) }
+        return switch event {
         case .started: "started"
         case .datagramReceived(let sender, let bytes): "datagram of \(of(bytes)) from \(sender)"
         case .messageReceived(let sender, let bytes): "message of \(of(bytes)) from \(sender)"

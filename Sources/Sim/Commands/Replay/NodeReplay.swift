@@ -63,6 +63,7 @@ public struct NodeReplay: ~Copyable {
         self.header = header
         self.records = records
         node = Node(configuration: header.configuration, ledger: header.ledger, members: header.members)
+        node.recall(absentVersions: header.absentVersions)
         contract = EngineContract(own: header.configuration.actor)
     }
 

@@ -1,0 +1,57 @@
+// How words that came later are spelled in the public enums, whose cases are fixed because programs switch over all of them. Each spelling
+// is a value that means nothing otherwise. Only this file knows them.
+
+// MARK: Errands, for other programs and in event logs
+
+extension Event {
+    /// Somebody wants all rows to be compared with those of other members, now; `NodeStatus.audit` tells what comes of it.
+    public static let auditWanted = Event.storeChanged([])
+
+    /// Others reach this node at another address from now on: it tells them, and joins again from there.
+    public static func addressChanged(_ address: Address) -> Event { .sessionOpened(SessionID(.node, .max), from: address) }
+
+    package init(_ errand: Errand) {
+        switch errand {
+        case .audit: self = .auditWanted
+        case .move(let address): self = .addressChanged(address)
+        }
+    }
+
+    /// Nil when the event is what it says.
+    @inline(__always)
+    package var errand: Errand? {
+        switch self {
+        case .storeChanged(let changes) where changes.isEmpty: .audit
+        case .sessionOpened(let session, let address) where session.initiator == .node: .move(to: address)
+        default: nil
+        }
+    }
+}
+
+// MARK: Between store and node
+//
+// A program with an engine of its own hands these on without looking, so they cannot travel beside the enums.
+
+extension StoreResult {
+    /// The answer to an audit: a chunk of nobody's.
+    package static func audited(_ result: AuditResult) -> StoreResult {
+        var writer = ByteWriter()
+        writer.write(result)
+        guard let id = ChunkID(actor: ActorID(high: 0, low: 0), version: 1, sequences: 0...0, lastSequence: 0) else {
+            preconditionFailure("version 1 has a sequence number 0")
+        }
+        return .read(chunks: [Chunk(id: id, timestamp: HybridTimestamp(ntp64: 0), body: writer.bytes)], empties: [], remaining: [])
+    }
+
+    /// What the store answered to an audit; nil when it failed.
+    package var audit: AuditResult? {
+        guard case .read(let chunks, _, _) = self, let chunk = chunks.first, chunk.id.actor == ActorID(high: 0, low: 0) else { return nil }
+        var reader = ByteReader(chunk.body)
+        return try? reader.readAuditResult()
+    }
+}
+
+extension LedgerChange {
+    /// The store has another schema, and may take what it refused: a change of nothing.
+    package static let schemaChanged = LedgerChange.completed(ActorID(high: 0, low: 0), versions: 0...0)
+}

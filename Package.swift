@@ -64,12 +64,14 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaRuntime",
-            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaIO", "PatinaLogging", "CNgtcp2", "CGnuTLS"],
-            path: "Sources/Runtime", swiftSettings: strict),
-        .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds"], path: "Sources/Access",
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON"], path: "Sources/Access",
             swiftSettings: strict),
+        .target(
+            name: "PatinaRuntime",
+            dependencies: [
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2", "CGnuTLS",
+            ],
+            path: "Sources/Runtime", swiftSettings: strict),
         .target(
             name: "PatinaWeb", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaLogging", "CNghttp2", "CGnuTLS", "CLinux"],
             path: "Sources/Web", swiftSettings: strict),
@@ -179,7 +181,8 @@ let package = Package(
         .testTarget(name: "IOTests", dependencies: ["PatinaIO", "PatinaProtocol"], path: "Tests/IO", swiftSettings: strict),
         .testTarget(name: "LoggingTests", dependencies: ["PatinaLogging", "PatinaJSON"], path: "Tests/Logging", swiftSettings: strict),
         .testTarget(
-            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaSim", "PatinaIO", "PatinaLogging"], path: "Tests/Runtime",
+            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging"],
+            path: "Tests/Runtime",
             exclude: ["QUIC/aioquic_peer.py"], swiftSettings: strict),
         .testTarget(
             name: "WebTests", dependencies: ["PatinaWeb", "PatinaIO", "PatinaLogging", "CNghttp2"], path: "Tests/Web", swiftSettings: strict

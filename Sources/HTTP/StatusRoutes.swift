@@ -28,7 +28,7 @@ struct TableStatsRequest: Hashable, Sendable {
 
 /// `GET /v1/health` and `POST /v1/table_stats`.
 extension APIHandler {
-    /// Unlike Corrosion, an idle node is healthy. Its lag is 0: typed clients refuse null.
+    /// Unlike Corrosion, an idle node is healthy.
     func healthReply(_ query: RequestQuery) async throws(RequestQuery.Malformed) -> Response {
         let gaps = try query.integer("gaps")
         let lag = try query.number("p99_lag")
@@ -43,12 +43,8 @@ extension APIHandler {
         let queue = UInt64(max(0, status.queueLength))
         if let gaps, Int64(clamping: status.gaps) > gaps { isHealthy = false }
         if let maximumQueue, queue > maximumQueue { isHealthy = false }
-        let seconds = status.lag99.map { Double($0.nanoseconds) / 1e9 }
-        if let lag, (seconds ?? 0) > lag, lagQueue.map({ queue > $0 }) ?? true { isHealthy = false }
-        let response = JSONValue.members(
-            ("gaps", .unsigned(status.gaps)), ("members", .integer(Int64(status.aliveMembers))),
-            ("p99_lag", .real(seconds ?? 0)), ("queue_size", .unsigned(queue)),
-            ("unapplied", .integer(Int64(status.heldValues))), ("waiting_for_schema", .integer(Int64(status.waitingVersions))))
+        if let lag, status.lagSeconds > lag, lagQueue.map({ queue > $0 }) ?? true { isHealthy = false }
+        let response = JSONValue.object(AgentMeasure.members(AgentMeasure.health, of: status))
         return .json(isHealthy ? 200 : failure, JSONValue.members(("response", response)).json())
     }
 
@@ -61,26 +57,9 @@ extension APIHandler {
     /// How the node is, in numbers and in sentences. Always 200: whoever wants a verdict asks for the health.
     func statusReply() async -> Response {
         guard let status = await backend.status() else { return .error(503, "the node is shutting down") }
-        let problems = status.problems + problems()
-        return .json(
-            200,
-            JSONValue.members(
-                ("actor", .string("\(status.actor)")), ("members", .integer(Int64(status.aliveMembers))),
-                ("caught_up", .boolean(status.hasCaughtUp)), ("gaps", .unsigned(status.gaps)),
-                ("partial", .integer(Int64(status.progress.reduce(0) { $0 + $1.partials.count }))),
-                ("queue_size", .integer(Int64(status.queueLength))), ("unapplied", .integer(Int64(status.heldValues))),
-                ("waiting_for_schema", .integer(Int64(status.waitingVersions))),
-                ("p99_lag", .real(status.lag99.map { Double($0.nanoseconds) / 1e9 } ?? 0)),
-                (
-                    "audit",
-                    .members(
-                        ("rows", .unsigned(status.audit.rows)), ("passes", .unsigned(status.audit.passes)),
-                        ("mended", .unsigned(status.audit.repaired)), ("not_mended", .unsigned(status.audit.refused)),
-                        ("open", .integer(Int64(status.audit.unresolved.count))))
-                ),
-                ("disk_free_bytes", status.freeBytes.map { .unsigned($0) } ?? .null),
-                ("problems", .array(problems.map { .string($0) }))
-            ).json())
+        var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + AgentMeasure.members(AgentMeasure.all, of: status)
+        members.append(JSONValue.Member("problems", .array((status.problems + problems()).map { .string($0) })))
+        return .json(200, JSONValue.object(members).json())
     }
 
     func tableStatsReply(_ request: TableStatsRequest) async -> Response {

@@ -1,6 +1,8 @@
 // Goal: what is declared of the routes is what programs and people are told.
 
 import Foundation
+import PatinaAccess
+import PatinaProtocol
 import Testing
 
 @testable import PatinaHTTP
@@ -11,6 +13,15 @@ import Testing
         let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
         let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(Route.table)
         #expect(isThere, "write this:\n\(Route.table)")
+    }
+
+    @Test("measures: the documentation has their table, and no name stands twice")
+    func measures() throws {
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
+        let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(AgentMeasure.table)
+        #expect(isThere, "write this:\n\(AgentMeasure.table)")
+        let names = AgentMeasure.members(AgentMeasure.all, of: AgentStatus(actor: ActorID(high: 1, low: 1))).map(\.key)
+        #expect(Set(names).count == names.count && names.contains("audit"))
     }
 
     @Test("routes: the description is JSON, has each operation, and refers to nothing that it lacks")

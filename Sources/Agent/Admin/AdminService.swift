@@ -52,7 +52,7 @@ struct AdminService: Sendable {
         case .audit(let begin):
             if begin { await backend.beginAudit() }
             guard let status = await backend.status() else { return [.failure("the node is shutting down")] }
-            return [.json(describe(status.audit, members: status.aliveMembers)), .success]
+            return [.json(describeAudit(status)), .success]
         case .syncState:
             guard let status = await backend.status() else { return [.failure("the node is shutting down")] }
             return [.json(describe(status)), .success]
@@ -143,15 +143,18 @@ struct AdminService: Sendable {
 
     private var memberID: JSONValue { member.map { .integer(Int64($0)) } ?? .null }
 
-    private func describe(_ audit: AuditStatus, members: Int) -> JSONValue {
+    private func describeAudit(_ status: AgentStatus) -> JSONValue {
+        let audit = status.audit
         let open = audit.unresolved.map { finding in
             JSONValue.members(
                 ("table", .string(finding.table)), ("key", .string(finding.keyText)), ("cause", .string(finding.cause.rawValue)))
         }
-        return .members(
-            ("members", .integer(Int64(members))), ("rows", .unsigned(audit.rows)), ("table", .string(audit.table)),
-            ("passes", .unsigned(audit.passes)), ("mended", .unsigned(audit.repaired)), ("not_mended", .unsigned(audit.refused)),
-            ("mended_elsewhere", .unsigned(audit.elsewhere)), ("left", .unsigned(audit.left)), ("open", .array(open)))
+        let numbers: [AgentMeasure] = [.members, .auditRows, .auditPasses, .auditMended, .auditNotMended]
+        var members = numbers.map { $0.member(of: status) }
+        members.insert(JSONValue.Member("table", .string(audit.table)), at: 2)
+        members.append(JSONValue.Member("mended_elsewhere", .unsigned(audit.elsewhere)))
+        members.append(JSONValue.Member("left", .unsigned(audit.left)))
+        return .object(members + [JSONValue.Member("open", .array(open))])
     }
 
     private func describeState(_ member: Member) -> JSONValue {
@@ -185,6 +188,6 @@ struct AdminService: Sendable {
         return .members(
             ("actor_id", .string(status.actor.description)), ("heads", .object(heads)), ("need", .object(needs)),
             ("partial_need", .object(partials)), ("last_cleared_ts", .null),
-            ("waiting_for_schema", .integer(Int64(status.waitingVersions))))
+            (AgentMeasure.waitingForSchema.name, AgentMeasure.waitingForSchema.value(status)))
     }
 }

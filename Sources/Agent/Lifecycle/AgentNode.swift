@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaProtocol
+import PatinaRuntime
 import PatinaStore
 
 /// A backend that is also started and ended: a `NodeRuntime`, or a stand-in for it in a test.
@@ -19,3 +20,5 @@ protocol AgentNode: AgentBackend {
 extension AgentNode {
     func advertise(_ external: Address?) async -> Address? { nil }
 }
+
+extension NodeRuntime: AgentNode {}

@@ -43,9 +43,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     if let file = configuration.clockOffsetFile { runtime.store.wallClock = try OffsetClock(file: file).wallClock }
     do {
         let spare = SpareRoom(database: configuration.database.path)
-        return RuntimeBackend(
-            try await spare.start(logger) { [runtime] in try await NodeRuntime.start(runtime, logger: logger) },
-            databasePath: configuration.database.path)
+        return try await spare.start(logger) { [runtime] in try await NodeRuntime.start(runtime, logger: logger) }
     } catch let error as StoreError {
         switch error {
         case .schema, .refusedSchema: throw AgentError.schema(reason: error.description)

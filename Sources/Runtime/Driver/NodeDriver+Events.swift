@@ -14,19 +14,14 @@ extension NodeDriver {
             }
         }
     }
-}
 
-extension NodeDriver: QUICEndpointDelegate {
-    func datagramReceived(_ bytes: [UInt8], from address: Address) { hear(.datagramReceived(from: address, bytes: bytes)) }
-    func messageReceived(_ bytes: [UInt8], from address: Address) { hear(.messageReceived(from: address, bytes: bytes)) }
-    func sessionOpened(_ session: SessionID, from address: Address) { deliver(.sessionOpened(session, from: address)) }
-    func sessionReceived(_ session: SessionID, _ bytes: [UInt8]) { hear(.sessionReceived(session, bytes: bytes)) }
-    func sessionFinished(_ session: SessionID) { deliver(.sessionFinished(session)) }
-    func sessionLost(_ session: SessionID) { deliver(.sessionLost(session)) }
-    func peerLost(_ address: Address) { deliver(.peerLost(address)) }
-
-    private func hear(_ event: Event) {
-        watch?.presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
+    /// What the transport says.
+    func arrived(_ event: Event) {
+        switch event {
+        case .datagramReceived, .messageReceived, .sessionReceived:
+            watch?.presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
+        default: break
+        }
         deliver(event)
     }
 }

@@ -1,26 +1,24 @@
+import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 
 extension NodeDriver.Running {
-    func status(lag99: Duration?, counters: NodeCounters) -> RuntimeStatus {
-        let members = node.members
-        let ledger = node.ledger
-        let absent = node.absentVersions
-        let configuration = node.configuration
-        let actors = absent.actors(beside: ledger).map { actor in
+    fileprivate var status: AgentStatus {
+        let (ledger, absent, core) = (node.ledger, node.absentVersions, node.status)
+        let progress = absent.actors(beside: ledger).map { actor in
             let entry = ledger[actor] ?? LedgerEntry()
             let needs = absent.missing(entry, of: actor)
-            return RuntimeStatus.ActorProgress(
+            return AgentStatus.Progress(
                 actor: actor, head: max(entry.head, needs.max ?? 0), needs: needs, partials: Array(entry.partials.keys))
         }
-        return RuntimeStatus(
-            actor: configuration.actor,
-            generation: members.first { $0.record.actor == configuration.actor }?.record.generation ?? configuration.generation,
-            address: configuration.address, rememberedMembers: members.count, gaps: actors.reduce(0) { $0 + $1.needs.count },
-            partialVersions: actors.reduce(0) { $0 + $1.partials.count }, waitingVersions: writer.waitingVersions,
-            heldValues: writer.heldValues,
-            waitingTransactions: writer.waitingTransactions,
-            lag99: lag99, node: node.status, actors: actors, counters: counters, transport: transport.counters)
+        var status = AgentStatus(
+            actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: progress.reduce(0) { $0 + $1.needs.count },
+            queueLength: core.pendingChunks, waitingVersions: writer.waitingVersions, heldValues: writer.heldValues, progress: progress)
+        status.waitingTransactions = writer.waitingTransactions
+        status.digest = core.digest
+        status.audit = core.audit
+        status.transport = transport.counters
+        return status
     }
 }
 
@@ -51,11 +49,13 @@ extension NodeDriver {
     }
 
     /// Nil when the driver does not run.
-    func status() -> RuntimeStatus? {
+    func status() -> AgentStatus? {
         let isReady = hasCaughtUp
         lookAtCertificates()
         guard let watch else { return nil }
-        var status = running?.status(lag99: watch.lag99(now: .now), counters: watch.counters)
+        var status = running?.status
+        status?.lag99 = watch.lag99(now: .now)
+        status?.counters = watch.counters
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
         status?.problems = watch.problems(sight)
         return status

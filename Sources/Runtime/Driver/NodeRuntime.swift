@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaFeeds
 import PatinaIO
 import PatinaLogging
@@ -8,7 +9,7 @@ import Synchronization
 /// A node of the cluster with its database: opened, connected and running.
 ///
 /// Any task may use it. It must be shut down: what is released without `shutdown()` keeps its threads until the process ends.
-public final class NodeRuntime: Sendable {
+public final class NodeRuntime: AgentBackend {
     /// How long the steps of a shutdown may take; together less than the 5 seconds that the whole may take.
     private enum Patience {
         static let commits = Duration.milliseconds(1_500)
@@ -20,6 +21,9 @@ public final class NodeRuntime: Sendable {
         static let recording = Duration.milliseconds(300)
         static let store = Duration.milliseconds(1_000)
     }
+
+    /// Bytes. With less the disk is nearly full.
+    private static let littleRoom: UInt64 = 256 << 20
 
     /// The identity of the database.
     public let actor: ActorID
@@ -76,8 +80,8 @@ public final class NodeRuntime: Sendable {
     public static func start(_ configuration: RuntimeConfiguration, logger: Logger) async throws -> NodeRuntime {
         var quic = configuration.quic
         quic.limits = configuration.limits
-        return try await start(configuration, logger: logger) { [quic] loop, delegate, logger in
-            try await QUICEndpoint.bind(quic, on: loop, delegate: delegate, logger: logger)
+        return try await start(configuration, logger: logger) { [quic] loop, listener, logger in
+            try await QUICEndpoint.bind(quic, on: loop, listener: listener, logger: logger)
         }
     }
 
@@ -126,7 +130,7 @@ public final class NodeRuntime: Sendable {
                 }
             }
             let driver = NodeDriver(configuration, loop: loop, logger: logger)
-            let transport = try await binding(loop, driver, logger)
+            let transport = try await binding(loop, { [weak driver] in driver?.arrived($0) }, logger)
             let address = configuration.advertisedAddress(
                 bound: transport.localAddress, members: opened.members.filter { $0.actor != opened.actor }.map(\.address),
                 isCertified: { transport.identity?.names($0) == true }, logger: logger)
@@ -197,7 +201,10 @@ public final class NodeRuntime: Sendable {
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, timeout: timeout, answer: answer)
+        transact(id, statements, key: key, timeout: timeout) { [self] result in
+            // What the end of the node took back is worth another try elsewhere.
+            if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
+        }
         return { [writer] in writer.cancel(id) }
     }
 
@@ -222,8 +229,13 @@ public final class NodeRuntime: Sendable {
     /// - Parameter timeout: how long it may wait for a connection, how long SQLite may take for the first row, and for each that follows;
     ///   nil: as long as it needs.
     /// - Throws: `.busy` when too many wait already, `.closed` after `shutdown()`, or what preparing the statement gave.
-    public func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> QueryStream {
+    public func stream(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> QueryStream {
         try await readers.stream(statement, timeout: timeout)
+    }
+
+    /// As above, in the form that doors know.
+    public func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {
+        RowBatches(try await stream(statement, timeout: timeout))
     }
 
     /// As above, but the rows go to `sink`, on the thread that reads them, and so do errors.
@@ -276,9 +288,13 @@ public final class NodeRuntime: Sendable {
     public func members() async -> [Member] { await ask { $0.members } ?? [] }
 
     /// A snapshot of the node; nil after `shutdown()`.
-    public func status() async -> RuntimeStatus? {
-        var status = await ask { $0.status() } ?? nil
-        status?.problems += watchdog.overdue
+    public func status() async -> AgentStatus? {
+        guard var status = await ask({ $0.status() }) ?? nil else { return nil }
+        status.problems += watchdog.overdue
+        if case .file(let path) = configuration.location, let free = Files.freeBytes(at: path) {
+            status.freeBytes = free
+            if free < Self.littleRoom { status.problems.append("the disk of \(path) has only \(free >> 20) MiB left") }
+        }
         return status
     }
 
@@ -294,7 +310,7 @@ public final class NodeRuntime: Sendable {
     }
 
     /// Compares all rows with those of other members, now; the status tells what comes of it.
-    public func beginAudit() async { await ask { $0.deliver(.auditWanted) } }
+    public func beginAudit() async { await ask { $0.send(on: .audit) } }
 
     /// Closes every connection to other nodes. They are made anew when they are wanted, which is at once.
     public func closeConnections() async { await ask { $0.closeConnections() } }

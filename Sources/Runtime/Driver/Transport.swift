@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -5,7 +6,7 @@ import PatinaProtocol
 /// What a driver needs of the network. `QUICEndpoint` is the real one; tests also use a loopback within the process.
 ///
 /// Everything but `localAddress` happens on the event loop that the transport was bound on. A transport tells its
-/// `QUICEndpointDelegate` what arrives, and numbers the sessions that peers open.
+/// `QUICEndpoint.Listener` what arrives, and numbers the sessions that peers open.
 protocol Transport: AnyObject, Sendable {
     var localAddress: Address { get }
     var counters: QUICCounters { get }
@@ -33,6 +34,6 @@ extension QUICEndpoint: Transport {
     var identity: TLSIdentity? { tls.identity }
 }
 
-/// Binds a transport whose delegate, held weakly, is called on `loop`.
+/// Binds a transport whose listener is called on `loop`.
 typealias TransportBinding =
-    @Sendable (_ loop: EventLoop, _ delegate: any QUICEndpointDelegate, _ logger: Logger) async throws -> any Transport
+    @Sendable (_ loop: EventLoop, _ listener: @escaping QUICEndpoint.Listener, _ logger: Logger) async throws -> any Transport

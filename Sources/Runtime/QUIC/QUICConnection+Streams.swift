@@ -5,7 +5,7 @@ import PatinaProtocol
 extension QUICConnection {
     func datagramReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
         endpoint.counters.datagramsReceived += 1
-        endpoint.note(.datagram(Array(bytes), from: remote))
+        endpoint.note(.datagramReceived(from: remote, bytes: Array(bytes)))
     }
 
     /// Bytes of a stream, in order. The window is given back at once: a session's bytes go to the owner in this turn of the
@@ -59,7 +59,7 @@ extension QUICConnection {
             switch message {
             case .whole(let whole):
                 endpoint.counters.messagesReceived += 1
-                endpoint.note(.message(whole, from: remote))
+                endpoint.note(.messageReceived(from: remote, bytes: whole))
             case .refused(let length):
                 endpoint.counters.messagesRefused += 1
                 endpoint.warn(
@@ -73,7 +73,7 @@ extension QUICConnection {
     }
 
     private func sessionReceived(_ session: SessionID, _ bytes: Slice<UnsafeBufferPointer<UInt8>>, isLast: Bool) {
-        if !bytes.isEmpty { endpoint.note(.sessionReceived(session, Array(bytes))) }
+        if !bytes.isEmpty { endpoint.note(.sessionReceived(session, bytes: Array(bytes))) }
         if isLast { endpoint.note(.sessionFinished(session)) }
     }
 

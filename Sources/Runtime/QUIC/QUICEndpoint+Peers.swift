@@ -111,7 +111,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// Ends a connection: tells the peer where that makes sense, the delegate what is lost, and the log who was refused and why.
+    /// Ends a connection: tells the peer where that makes sense, the listener what is lost, and the log who was refused and why.
     func end(_ connection: QUICConnection, _ reason: ConnectionEnd) {
         guard connection.phase != .ended else { return }
         let now = Instant.now

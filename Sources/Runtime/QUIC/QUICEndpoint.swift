@@ -1,5 +1,6 @@
 import CNgtcp2
 import Glibc
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -11,6 +12,12 @@ import PatinaProtocol
 ///
 /// The library's callbacks and the owner's calls only note what is to be done; `perform` does it when both have returned.
 public final class QUICEndpoint: @unchecked Sendable {
+    /// Told what arrives, as the events that a node takes: datagrams, whole messages of at most `limits.messageBytes`, sessions and their
+    /// bytes, and peers that are lost, behind their sessions. Of a session that the owner has reset nothing more is told.
+    ///
+    /// Called on the endpoint's event loop, never from inside a call of the owner into the endpoint, so that it may call back freely.
+    public typealias Listener = @Sendable (Event) -> Void
+
     /// The error code of streams that are reset, and of connections that this endpoint closes because it prefers another.
     static let streamRefused: UInt64 = 1
     static let superseded: UInt64 = 1
@@ -26,7 +33,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     let logger: Logger
     let socket: UDPSocket
     let tls: TLSContext
-    private weak var delegate: (any QUICEndpointDelegate)?
+    private let listener: Listener
 
     var peers: [Address: QUICPeer] = [:]
     var routes: [ConnectionID: PacketRoute] = [:]
@@ -38,7 +45,8 @@ public final class QUICEndpoint: @unchecked Sendable {
     private var nextPeerSession: UInt64 = 0
     /// Sessions that the owner reset while news of them was waiting.
     private var mutedSessions: Set<SessionID> = []
-    private var notices = Queue<QUICNotice>()
+    /// Kept until the library and the owner have both returned.
+    private var events = Queue<Event>()
     private var dirty: [QUICConnection] = []
     private var isWorking = false
     private var isWorkScheduled = false
@@ -58,7 +66,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     let vectors: UnsafeMutableBufferPointer<ngtcp2_vec>
 
     private init(
-        _ configuration: QUICConfiguration, loop: EventLoop, delegate: any QUICEndpointDelegate, logger: Logger
+        _ configuration: QUICConfiguration, loop: EventLoop, listener: @escaping Listener, logger: Logger
     ) throws(QUICError) {
         try configuration.validate()
         tls = try TLSContext(configuration.security)
@@ -70,7 +78,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         localAddress = socket.localAddress
         self.configuration = configuration
         self.loop = loop
-        self.delegate = delegate
+        self.listener = listener
         self.logger = logger
         answerLimit = RateLimit(burst: 100, perSecond: 100, now: .now)
         warningLimit = RateLimit(burst: 10, perSecond: 1, now: .now)
@@ -88,12 +96,12 @@ public final class QUICEndpoint: @unchecked Sendable {
     /// Binds the socket and begins to answer.
     /// - Parameters:
     ///   - loop: on which everything happens.
-    ///   - delegate: held weakly.
+    ///   - listener: must not keep the owner alive that keeps the endpoint.
     /// - Throws: `QUICError`.
     public static func bind(
-        _ configuration: QUICConfiguration, on loop: EventLoop, delegate: any QUICEndpointDelegate, logger: Logger
+        _ configuration: QUICConfiguration, on loop: EventLoop, listener: @escaping Listener, logger: Logger
     ) async throws -> QUICEndpoint {
-        let endpoint = try QUICEndpoint(configuration, loop: loop, delegate: delegate, logger: logger)
+        let endpoint = try QUICEndpoint(configuration, loop: loop, listener: listener, logger: logger)
         if let openness = configuration.security.openness { logger.warning("QUIC on \(endpoint.localAddress) \(openness)") }
         do {
             try await loop.submit { try endpoint.startReading() }
@@ -122,9 +130,9 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     // MARK: the loop of work
 
-    /// Notes what the delegate is to be told.
-    func note(_ notice: QUICNotice) {
-        notices.append(notice)
+    /// Notes what the listener is to be told.
+    func note(_ event: Event) {
+        events.append(event)
         scheduleWork()
     }
 
@@ -145,11 +153,11 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    /// Runs `body`, then tells the delegate and writes to the peers what came of it.
+    /// Runs `body`, then tells the listener and writes to the peers what came of it.
     func perform(_ body: () -> Void) {
         isWorking = true
         body()
-        tellDelegate()
+        tellListener()
         let connections = dirty
         dirty.removeAll(keepingCapacity: true)
         let now = Instant.now
@@ -159,23 +167,15 @@ public final class QUICEndpoint: @unchecked Sendable {
             if result == 0 { connection.armTimer(now: now) } else { end(connection, .failed(result)) }
         }
         isWorking = false
-        if !dirty.isEmpty || !notices.isEmpty { scheduleWork() }
+        if !dirty.isEmpty || !events.isEmpty { scheduleWork() }
     }
 
-    private func tellDelegate() {
-        while let notice = notices.popFirst() {
-            switch notice {
-            case .datagram(let bytes, let address): delegate?.datagramReceived(bytes, from: address)
-            case .message(let bytes, let address): delegate?.messageReceived(bytes, from: address)
-            case .sessionOpened(let session, let address):
-                if !mutedSessions.contains(session) { delegate?.sessionOpened(session, from: address) }
-            case .sessionReceived(let session, let bytes):
-                if !mutedSessions.contains(session) { delegate?.sessionReceived(session, bytes) }
-            case .sessionFinished(let session):
-                if !mutedSessions.contains(session) { delegate?.sessionFinished(session) }
-            case .sessionLost(let session):
-                if !mutedSessions.contains(session) { delegate?.sessionLost(session) }
-            case .peerLost(let address): delegate?.peerLost(address)
+    private func tellListener() {
+        while let event = events.popFirst() {
+            switch event {
+            case .sessionOpened(let session, _), .sessionReceived(let session, _), .sessionFinished(let session), .sessionLost(let session):
+                if !mutedSessions.contains(session) { listener(event) }
+            default: listener(event)
             }
         }
         mutedSessions.removeAll()
@@ -219,7 +219,7 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     // MARK: sessions
 
-    /// A peer opened a session: gives it a number and tells the delegate.
+    /// A peer opened a session: gives it a number and tells the listener.
     func acceptSession(on connection: QUICConnection) -> SendStream {
         guard let peer = connection.peer else { preconditionFailure("no stream data is delivered before the handshake is done") }
         let id = SessionID(.peer, nextPeerSession)

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -195,5 +196,19 @@ extension Value {
         case .null, .integer, .real: 16
         case .text(let bytes), .blob(let bytes): 32 + bytes.count
         }
+    }
+}
+
+extension RowBatches {
+    init(_ stream: QueryStream) {
+        let source = Source(stream.makeAsyncIterator())
+        self.init(columns: stream.columns) { () throws(StoreError) in try await source.iterator.next() }
+    }
+
+    /// Unchecked: batches are never pulled concurrently.
+    private final class Source: @unchecked Sendable {
+        var iterator: QueryStream.AsyncIterator
+
+        init(_ iterator: QueryStream.AsyncIterator) { self.iterator = iterator }
     }
 }

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import Synchronization
@@ -17,11 +18,11 @@ final class LoopbackNetwork: Sendable {
 
     /// Binds transports of this network, for `NodeRuntime.start`.
     var binding: TransportBinding {
-        { [self] loop, delegate, _ in
+        { [self] loop, listener, _ in
             state.withLock { state in
                 let address = Address(ipv4: 0x7F00_0001, port: state.nextPort)
                 state.nextPort += 1
-                let transport = LoopbackTransport(network: self, localAddress: address, loop: loop, delegate: delegate)
+                let transport = LoopbackTransport(network: self, localAddress: address, loop: loop, listener: listener)
                 state.transports[address] = transport
                 return transport
             }
@@ -44,27 +45,27 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
     private(set) var counters = QUICCounters()
     private let network: LoopbackNetwork
     private let loop: EventLoop
-    private weak var delegate: (any QUICEndpointDelegate)?
+    private var listener: QUICEndpoint.Listener?
     /// Both ends of a session know it by one number, its link.
     private var links: [SessionID: (link: UInt64, peer: Address)] = [:]
     private var sessions: [UInt64: SessionID] = [:]
     private var nextPeerSession: UInt64 = 0
 
-    fileprivate init(network: LoopbackNetwork, localAddress: Address, loop: EventLoop, delegate: any QUICEndpointDelegate) {
+    fileprivate init(network: LoopbackNetwork, localAddress: Address, loop: EventLoop, listener: @escaping QUICEndpoint.Listener) {
         self.network = network
         self.localAddress = localAddress
         self.loop = loop
-        self.delegate = delegate
+        self.listener = listener
     }
 
     func sendDatagram(to address: Address, _ bytes: [UInt8]) {
         counters.datagramsSent += 1
-        with(address) { [localAddress] peer in peer.delegate?.datagramReceived(bytes, from: localAddress) }
+        with(address) { [localAddress] peer in peer.listener?(.datagramReceived(from: localAddress, bytes: bytes)) }
     }
 
     func sendMessage(to address: Address, _ bytes: [UInt8]) {
         counters.messagesSent += 1
-        with(address) { [localAddress] peer in peer.delegate?.messageReceived(bytes, from: localAddress) }
+        with(address) { [localAddress] peer in peer.listener?(.messageReceived(from: localAddress, bytes: bytes)) }
     }
 
     func openSession(_ session: SessionID, to address: Address) {
@@ -77,17 +78,17 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
             peer.nextPeerSession += 1
             peer.links[accepted] = (link, localAddress)
             peer.sessions[link] = accepted
-            peer.delegate?.sessionOpened(accepted, from: localAddress)
+            peer.listener?(.sessionOpened(accepted, from: localAddress))
         }
         if !isThere { loop.execute { self.lose(link) } }
     }
 
     func writeSession(_ session: SessionID, _ bytes: [UInt8]) {
-        onLink(of: session) { peer, other in peer.delegate?.sessionReceived(other, bytes) }
+        onLink(of: session) { peer, other in peer.listener?(.sessionReceived(other, bytes: bytes)) }
     }
 
     func finishSession(_ session: SessionID) {
-        onLink(of: session) { peer, other in peer.delegate?.sessionFinished(other) }
+        onLink(of: session) { peer, other in peer.listener?(.sessionFinished(other)) }
     }
 
     func resetSession(_ session: SessionID) {
@@ -107,7 +108,7 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
         for (link, peer) in links.values { with(peer) { $0.lose(link) } }
         links = [:]
         sessions = [:]
-        delegate = nil
+        listener = nil
         let closed = OneShot<Void>()
         closed.complete(())
         return closed
@@ -116,7 +117,7 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
     private func lose(_ link: UInt64) {
         if let session = sessions.removeValue(forKey: link) {
             links[session] = nil
-            delegate?.sessionLost(session)
+            listener?(.sessionLost(session))
         }
     }
 

@@ -68,10 +68,9 @@ import Testing
             try await eventually("both agree") { await nodes[0].status()?.digest == nodes[1].status()?.digest }
             let status = try #require(await nodes[1].status())
             #expect(status.actor == nodes[1].actor)
-            #expect(status.generation == nodes[1].generation)
             #expect(status.aliveMembers == 2)
-            #expect(status.gaps == 0 && status.partialVersions == 0 && status.pendingChunks == 0)
-            #expect(status.actors.contains(.init(actor: nodes[0].actor, head: 5, needs: IntervalSet(), partials: [])))
+            #expect(status.gaps == 0 && status.queueLength == 0)
+            #expect(status.progress.contains(.init(actor: nodes[0].actor, head: 5, needs: IntervalSet(), partials: [])))
             #expect(status.lag99 != nil)
             #expect(status.counters.versionsApplied == 5)
             #expect(status.counters.received(.membership).messages > 0)

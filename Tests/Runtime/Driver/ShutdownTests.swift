@@ -48,7 +48,7 @@ import Testing
         #expect(await runtime.members().isEmpty)
         #expect(await runtime.untilFatal() == nil)
         await #expect(throws: StoreError.closed) { try await runtime.transact([.insert(1)], timeout: nil) }
-        await #expect(throws: StoreError.closed) { _ = try await runtime.query(Statement("SELECT 1"), timeout: nil) }
+        await #expect(throws: StoreError.closed) { _ = try await runtime.stream(Statement("SELECT 1"), timeout: nil) }
         await #expect(throws: StoreError.closed) { _ = try await runtime.reloadSchema([]) }
     }
 
@@ -56,9 +56,9 @@ import Testing
     func whileBusy() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await NodeRuntime.start(.forTest(directory.file("a.db")), logger: .silent, binding: LoopbackNetwork().binding)
-        var slow = try await runtime.query(.endlessRows, timeout: nil).makeAsyncIterator()
+        var slow = try await runtime.stream(.endlessRows, timeout: nil).makeAsyncIterator()
         #expect(try await slow.next() != nil)
-        let stuck = try await runtime.query(.endlessWork, timeout: nil)
+        let stuck = try await runtime.stream(.endlessWork, timeout: nil)
         let stuckRows = Task {
             var iterator = stuck.makeAsyncIterator()
             return try await iterator.next()

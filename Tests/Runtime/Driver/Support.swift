@@ -104,7 +104,7 @@ extension NodeRuntime {
     /// All rows of a query.
     func rows(_ sql: String) async throws -> [[Value]] {
         var rows: [[Value]] = []
-        for try await batch in try await query(Statement(sql), timeout: .seconds(60)) { rows += batch }
+        for try await batch in try await stream(Statement(sql), timeout: .seconds(60)) { rows += batch }
         return rows
     }
 

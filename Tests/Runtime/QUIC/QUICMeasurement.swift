@@ -11,7 +11,7 @@ import Testing
 @Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["PATINA_MEASURE"] == "1", "PATINA_MEASURE is not set"))
 struct QUICMeasurement {
     /// Sends one datagram after the other, each when the last has come back.
-    private final class Pinger: QUICEndpointDelegate {
+    private final class Pinger: Sendable {
         struct State {
             var endpoint: QUICEndpoint?
             var target = TestPeer.loopback
@@ -28,16 +28,12 @@ struct QUICMeasurement {
             endpoint?.sendDatagram(to: target, [UInt8](repeating: 7, count: 64))
         }
 
-        func datagramReceived(_ bytes: [UInt8], from address: Address) {
-            state.withLock { $0.roundTrips.append((Instant.now - $0.sentAt).nanoseconds) }
-            ping()
+        func hear(_ event: Event) {
+            if case .datagramReceived = event {
+                state.withLock { $0.roundTrips.append((Instant.now - $0.sentAt).nanoseconds) }
+                ping()
+            }
         }
-        func messageReceived(_ bytes: [UInt8], from address: Address) {}
-        func sessionOpened(_ session: SessionID, from address: Address) {}
-        func sessionReceived(_ session: SessionID, _ bytes: [UInt8]) {}
-        func sessionFinished(_ session: SessionID) {}
-        func sessionLost(_ session: SessionID) {}
-        func peerLost(_ address: Address) {}
     }
 
     @Test("measurement: messages a second", arguments: [(50_000, 100), (20_000, 1_000), (2_000, 65_536), (50, 4_194_304)])
@@ -77,7 +73,7 @@ struct QUICMeasurement {
         let pinger = Pinger()
         let endpoint = try await QUICEndpoint.bind(
             QUICConfiguration(bind: TestPeer.loopback, security: .plaintext), on: TestLoops.next(),
-            delegate: pinger, logger: LogLines().logger)
+            listener: { [weak pinger] in pinger?.hear($0) }, logger: LogLines().logger)
         pinger.state.withLock {
             $0.endpoint = endpoint
             $0.target = b.address

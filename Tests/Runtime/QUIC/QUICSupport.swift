@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -7,7 +8,7 @@ import Testing
 @testable import PatinaRuntime
 
 /// Keeps all that an endpoint tells; echoes the sessions that peers open, datagrams or messages when asked to.
-final class Recorder: QUICEndpointDelegate {
+final class Recorder: Sendable {
     struct State {
         var datagrams: [[UInt8]] = []
         var messages: [[UInt8]] = []
@@ -38,31 +39,32 @@ final class Recorder: QUICEndpointDelegate {
         if let (endpoint, reaction) = link.withLock({ $0 }), reaction.contains(wanted) { body(endpoint) }
     }
 
-    func datagramReceived(_ bytes: [UInt8], from address: Address) {
-        note {
-            $0.datagrams.append(bytes)
-            $0.senders.insert(address)
+    func hear(_ event: Event) {
+        switch event {
+        case .datagramReceived(let address, let bytes):
+            note {
+                $0.datagrams.append(bytes)
+                $0.senders.insert(address)
+            }
+            echo(.echoDatagrams) { $0.sendDatagram(to: address, bytes) }
+        case .messageReceived(let address, let bytes):
+            note {
+                $0.messages.append(bytes)
+                $0.senders.insert(address)
+            }
+            echo(.echoMessages) { $0.sendMessage(to: address, bytes) }
+        case .sessionOpened(let session, _): note { $0.opened.append(session) }
+        case .sessionReceived(let session, let bytes):
+            note { $0.received[session, default: []] += bytes }
+            if session.initiator == .peer { echo(.echoSessions) { $0.writeSession(session, bytes) } }
+        case .sessionFinished(let session):
+            note { $0.finished.append(session) }
+            if session.initiator == .peer { echo(.echoSessions) { $0.finishSession(session) } }
+        case .sessionLost(let session): note { $0.sessionsLost.append(session) }
+        case .peerLost(let address): note { $0.peersLost.append(address) }
+        default: preconditionFailure("an endpoint does not say \(event)")
         }
-        echo(.echoDatagrams) { $0.sendDatagram(to: address, bytes) }
     }
-    func messageReceived(_ bytes: [UInt8], from address: Address) {
-        note {
-            $0.messages.append(bytes)
-            $0.senders.insert(address)
-        }
-        echo(.echoMessages) { $0.sendMessage(to: address, bytes) }
-    }
-    func sessionOpened(_ session: SessionID, from address: Address) { note { $0.opened.append(session) } }
-    func sessionReceived(_ session: SessionID, _ bytes: [UInt8]) {
-        note { $0.received[session, default: []] += bytes }
-        if session.initiator == .peer { echo(.echoSessions) { $0.writeSession(session, bytes) } }
-    }
-    func sessionFinished(_ session: SessionID) {
-        note { $0.finished.append(session) }
-        if session.initiator == .peer { echo(.echoSessions) { $0.finishSession(session) } }
-    }
-    func sessionLost(_ session: SessionID) { note { $0.sessionsLost.append(session) } }
-    func peerLost(_ address: Address) { note { $0.peersLost.append(address) } }
 }
 
 /// Keeps the lines that an endpoint logs.
@@ -101,7 +103,7 @@ struct TestPeer {
         let recorder = Recorder()
         let log = LogLines()
         let endpoint = try await QUICEndpoint.bind(
-            configuration, on: TestLoops.next(), delegate: recorder, logger: log.logger)
+            configuration, on: TestLoops.next(), listener: { [weak recorder] in recorder?.hear($0) }, logger: log.logger)
         recorder.react(reaction, with: endpoint)
         return TestPeer(endpoint: endpoint, recorder: recorder, log: log)
     }

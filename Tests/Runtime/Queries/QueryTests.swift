@@ -17,7 +17,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
         _ = try await runtime.transact((0..<1_000).map { .insert($0) }, timeout: nil)
-        let stream = try await runtime.query(Statement("SELECT id, body AS text FROM items ORDER BY id"), timeout: nil)
+        let stream = try await runtime.stream(Statement("SELECT id, body AS text FROM items ORDER BY id"), timeout: nil)
         #expect(stream.columns == ["id", "text"])
         var seen: [[Value]] = []
         for try await batch in stream {
@@ -32,7 +32,7 @@ import Testing
     func empty() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
-        let stream = try await runtime.query(Statement("SELECT id FROM items"), timeout: nil)
+        let stream = try await runtime.stream(Statement("SELECT id FROM items"), timeout: nil)
         var iterator = stream.makeAsyncIterator()
         #expect(try await iterator.next() == nil)
         await runtime.shutdown()
@@ -44,7 +44,7 @@ import Testing
     func refused(sql: String) async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
-        await #expect(throws: StoreError.self) { _ = try await runtime.query(Statement(sql), timeout: nil) }
+        await #expect(throws: StoreError.self) { _ = try await runtime.stream(Statement(sql), timeout: nil) }
         await runtime.shutdown()
     }
 
@@ -53,7 +53,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory, readers: 2)
         for _ in 0..<3 {
-            let stream = try await runtime.query(.endlessWork, timeout: .milliseconds(30))
+            let stream = try await runtime.stream(.endlessWork, timeout: .milliseconds(30))
             var iterator = stream.makeAsyncIterator()
             await #expect(throws: StoreError.interrupted) { try await iterator.next() }
             #expect(try await runtime.count() == 0)
@@ -65,7 +65,7 @@ import Testing
     func timeoutPerRow() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
-        var iterator = try await runtime.query(.endlessRows, timeout: .seconds(5)).makeAsyncIterator()
+        var iterator = try await runtime.stream(.endlessRows, timeout: .seconds(5)).makeAsyncIterator()
         for _ in 0..<20 {
             #expect(try await iterator.next() != nil)
             try await Task.sleep(for: .milliseconds(1))
@@ -77,7 +77,7 @@ import Testing
     func backPressure() async throws {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
-        let stream = try await runtime.query(.endlessRows, timeout: nil)
+        let stream = try await runtime.stream(.endlessRows, timeout: nil)
         var iterator = stream.makeAsyncIterator()
         var last: Int64 = 0
         for _ in 0..<50 {
@@ -98,7 +98,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory, readers: 2)
         for _ in 0..<10 {
-            var iterator = try await runtime.query(.endlessRows, timeout: nil).makeAsyncIterator()
+            var iterator = try await runtime.stream(.endlessRows, timeout: nil).makeAsyncIterator()
             #expect(try await iterator.next() != nil)
         }
         #expect(try await runtime.count() == 0)
@@ -110,7 +110,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory, readers: 2)
         // It has the only reader for queries once its columns are known.
-        let endless = try await runtime.query(.endlessWork, timeout: nil)
+        let endless = try await runtime.stream(.endlessWork, timeout: nil)
         let running = Task {
             var iterator = endless.makeAsyncIterator()
             return try await iterator.next()
@@ -130,7 +130,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
         _ = try await runtime.transact((0..<2_000).map { .insert($0, String(repeating: "y", count: 1_000)) }, timeout: nil)
-        var iterator = try await runtime.query(Statement("SELECT id, body FROM items ORDER BY id"), timeout: nil).makeAsyncIterator()
+        var iterator = try await runtime.stream(Statement("SELECT id, body FROM items ORDER BY id"), timeout: nil).makeAsyncIterator()
         var count = try #require(try await iterator.next()).count
         try await runtime.write(5_000..<5_050)
         while let batch = try await iterator.next() { count += batch.count }

@@ -1,16 +1,5 @@
 import PatinaProtocol
 
-/// What the delegate is to be told, kept until the library and the owner have both returned.
-enum QUICNotice {
-    case datagram([UInt8], from: Address)
-    case message([UInt8], from: Address)
-    case sessionOpened(SessionID, from: Address)
-    case sessionReceived(SessionID, [UInt8])
-    case sessionFinished(SessionID)
-    case sessionLost(SessionID)
-    case peerLost(Address)
-}
-
 /// Why a connection is over.
 enum ConnectionEnd {
     /// The library met an error of this code, most often the peer's.

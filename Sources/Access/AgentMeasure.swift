@@ -1,0 +1,122 @@
+import PatinaJSON
+import PatinaProtocol
+
+/// A number that a running agent tells of itself, declared once: `/v1/status`, `/v1/health`, the admin socket and the table in
+/// `docs/http-api.md` take name, unit, meaning and value from here. A new one is a field of `AgentStatus` and an entry of `all`.
+public struct AgentMeasure: Sendable {
+    public enum Kind: String, Sendable {
+        /// How things are now.
+        case gauge
+        /// Since the start; only grows.
+        case counter
+    }
+
+    public enum Unit: String, Sendable {
+        case number, bytes, seconds
+        case truth = "true or false"
+    }
+
+    /// Words in lower case; in JSON, what stands before a point is an object of its own.
+    public let name: String
+    public let kind: Kind
+    public let unit: Unit
+    /// A sentence without its full stop.
+    public let meaning: String
+    /// A number, a truth, or null where nobody knows.
+    public let value: @Sendable (AgentStatus) -> JSONValue
+
+    private init(
+        _ name: String, _ kind: Kind = .gauge, _ unit: Unit, _ meaning: String, value: @escaping @Sendable (AgentStatus) -> JSONValue
+    ) {
+        self.name = name
+        self.kind = kind
+        self.unit = unit
+        self.meaning = meaning
+        self.value = value
+    }
+
+    private init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, count: @escaping @Sendable (AgentStatus) -> UInt64) {
+        self.init(name, kind, .number, meaning) { .unsigned(count($0)) }
+    }
+
+    /// The value under the last word of its name.
+    public func member(of status: AgentStatus) -> JSONValue.Member {
+        JSONValue.Member(String(name.split(separator: ".").last ?? ""), value(status))
+    }
+
+    /// The values under their names, in this order.
+    public static func members(_ measures: [AgentMeasure], of status: AgentStatus) -> [JSONValue.Member] {
+        var members: [JSONValue.Member] = []
+        var rest = measures[...]
+        while let first = rest.first {
+            guard let point = first.name.firstIndex(of: ".") else {
+                members.append(rest.removeFirst().member(of: status))
+                continue
+            }
+            let group = rest.prefix { $0.name.hasPrefix(first.name[...point]) }
+            members.append(JSONValue.Member(String(first.name[..<point]), .object(group.map { $0.member(of: status) })))
+            rest = rest.dropFirst(group.count)
+        }
+        return members
+    }
+}
+
+extension AgentMeasure {
+    /// In the order of `/v1/status`.
+    public static let all = [
+        members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditMended, auditNotMended,
+        auditOpen, diskFree,
+    ]
+
+    /// Those of `/v1/health`, which begins as Corrosion's does.
+    public static let health = [gaps, members, lag, queue, unapplied, waitingForSchema]
+
+    public static let members = AgentMeasure("members", .gauge, "members that are alive or suspected, this node included") {
+        UInt64(clamping: $0.aliveMembers)
+    }
+    static let caughtUp = AgentMeasure(
+        "caught_up", .gauge, .truth,
+        "the node has what its peers knew when it started; false while it has met nobody although it knows of others, also when it is ready"
+    ) { .boolean($0.hasCaughtUp) }
+    static let gaps = AgentMeasure("gaps", .gauge, "versions that are known of and not here") { $0.gaps }
+    static let partial = AgentMeasure("partial", .gauge, "versions that are here in part") { status in
+        status.progress.reduce(0) { $0 + UInt64($1.partials.count) }
+    }
+    static let queue = AgentMeasure("queue_size", .gauge, "changes of other nodes that wait for the database") {
+        UInt64(clamping: $0.queueLength)
+    }
+    static let unapplied = AgentMeasure(
+        "unapplied", .gauge, "values and rows of other nodes that no table here takes as they are; `patina db waiting FILE` lists them"
+    ) { UInt64(clamping: $0.heldValues) }
+    public static let waitingForSchema = AgentMeasure(
+        "waiting_for_schema", .gauge, "versions that wait for a table or column that is not in the schema here yet"
+    ) { UInt64(clamping: $0.waitingVersions) }
+    /// Never null, which typed clients refuse.
+    static let lag = AgentMeasure(
+        "p99_lag", .gauge, .seconds,
+        "how long the changes of other nodes took to get here: 99 of 100 of the last two minutes; 0 when there were none"
+    ) { .real($0.lagSeconds) }
+    public static let auditRows = AgentMeasure("audit.rows", .counter, "rows that were compared with those of other nodes") {
+        $0.audit.rows
+    }
+    public static let auditPasses = AgentMeasure("audit.passes", .counter, "comparisons that have come to their end") { $0.audit.passes }
+    public static let auditMended = AgentMeasure("audit.mended", .counter, "rows that differed and were mended here") { $0.audit.repaired }
+    public static let auditNotMended = AgentMeasure("audit.not_mended", .counter, "rows that were to be mended here, and could not be") {
+        $0.audit.refused
+    }
+    static let auditOpen = AgentMeasure("audit.open", .gauge, "rows that differ without anybody knowing which is right") {
+        UInt64($0.audit.unresolved.count)
+    }
+    static let diskFree = AgentMeasure("disk_free_bytes", .gauge, .bytes, "room on the disk of the database; null where nobody knows") {
+        $0.freeBytes.map { .unsigned($0) } ?? .null
+    }
+
+    /// The table of `docs/http-api.md`.
+    package static var table: String {
+        let rows = all.map { measure in
+            let isHealth = health.contains { $0.name == measure.name }
+            return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(isHealth ? "yes" : "") | \(measure.meaning) |\n"
+        }
+        return "| name | kind | unit | in the health | meaning |\n|---|---|---|---|---|\n" + rows.joined()
+    }
+}

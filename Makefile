@@ -25,7 +25,7 @@ SCHEMATHESIS := .venv/schemathesis-4.32.5
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-.PHONY: help deps build release demo test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
+.PHONY: help deps build release demo test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
 
 help: ## List every target
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -55,8 +55,9 @@ test: deps lint ## Run everything that must hold: lint, unit tests, end-to-end t
 	python3 scripts/e2e/run.py --jobs 2 --patina $(RELEASE) --debug-patina $(DEBUG)
 	@$(TEST_CLIENTS)
 
-lint: ## Check the formatting of all Swift files
+lint: deps ## Check the formatting of all Swift files, and the Python files that ruff.toml does not leave out
 	$(SWIFT) format lint --strict --recursive --parallel $(FORMATTED)
+	.venv/bin/ruff check --quiet
 
 format: ## Format all Swift files in place
 	$(SWIFT) format --in-place --recursive --parallel $(FORMATTED)
@@ -96,6 +97,10 @@ soak-small: release $(SCHEMATHESIS) ## One agent with 192 MiB, 1,024 descriptors
 test-upgrade: release ## Run clusters of this build and an earlier one in every mixture (PREVIOUS=commit)
 	@[ -n "$(PREVIOUS)" ] || { echo 'make test-upgrade: say which commit: PREVIOUS=commit' >&2; exit 1; }
 	@python3 scripts/upgrade/run.py --patina $(RELEASE) --previous "$(PREVIOUS)" $(OPTIONS)
+
+test-api: deps ## Compare the public declarations with an earlier build's, and build the manual's programs from outside (PREVIOUS=commit)
+	@[ -n "$(PREVIOUS)" ] || { echo 'make test-api: say which commit: PREVIOUS=commit' >&2; exit 1; }
+	@python3 scripts/api/run.py --previous "$(PREVIOUS)" $(OPTIONS)
 
 test-random: deps ## Run 100,000 random schemas and workloads beside plain SQLite (CASES="5000 1": how many, from which), 50,000 random queries that are followed (QUERIES), and 10,000 power losses
 	$(SWIFT) run -c release random-cases $(or $(CASES),100000)

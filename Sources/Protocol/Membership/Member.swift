@@ -19,6 +19,11 @@ public struct Member: Hashable, Sendable {
         self.attributes = attributes
     }
 
+    /// A member that says nothing about itself.
+    public init(record: MemberRecord, incarnation: UInt64, state: State, roundTrip: Duration? = nil) {
+        self.init(record: record, incarnation: incarnation, state: state, roundTrip: roundTrip, attributes: MemberAttributes())
+    }
+
     /// In the order of precedence: of two claims about the same generation and incarnation the later case wins.
     public enum State: UInt8, Hashable, Sendable, CaseIterable, Comparable {
         case alive

@@ -170,6 +170,16 @@ public struct Membership: ~Copyable {
         lastSequence = timingRandom.next() >> 32
     }
 
+    /// As above, for a member that says nothing about itself.
+    public init(
+        configuration: MembershipConfiguration, identity: MemberRecord, cluster: UInt16, bootstrap: [Address], known: [MemberRecord],
+        limits: Limits, prefix: [UInt8] = [], random: Random
+    ) {
+        self.init(
+            configuration: configuration, identity: identity, attributes: MemberAttributes(), cluster: cluster, bootstrap: bootstrap,
+            known: known, limits: limits, prefix: prefix, random: random)
+    }
+
     /// Takes one event and appends what is to be done about it.
     public mutating func handle(_ event: Event, now: Instant, into outputs: inout [Output]) {
         events += 1

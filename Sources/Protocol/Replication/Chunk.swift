@@ -16,6 +16,9 @@ public struct Chunk: Hashable, Sendable {
         self.body = body
         self.ties = ties
     }
+
+    /// A chunk without ties.
+    public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8]) { self.init(id: id, timestamp: timestamp, body: body, ties: .none) }
 }
 
 /// What the rows of a chunk have to do with other versions: `docs/merging.md`, "Catching up".

@@ -32,6 +32,11 @@ public final class CommitFeed: Sendable {
         self.published = published
     }
 
+    /// As above, with the usual bound.
+    public convenience init(published: @escaping @Sendable () -> Void = {}) {
+        self.init(pendingBytes: Self.pendingBytes, published: published)
+    }
+
     /// Moves whenever `tables` changes.
     var revision: Int { count.load(ordering: .acquiring) }
     var tables: [String] { state.withLock { $0.tables } }

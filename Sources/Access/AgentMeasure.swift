@@ -2,7 +2,7 @@ import PatinaJSON
 import PatinaProtocol
 
 /// A number that a running agent tells of itself, declared once: `/v1/status`, `/v1/health`, the admin socket and the table in
-/// `docs/http-api.md` take name, unit, meaning and value from here. A new one is a field of `AgentStatus` and an entry of `all`.
+/// `docs/http-api.md` take name, unit, meaning and value from here. A new one is a field of `AgentStatus` and an entry of `status`.
 public struct AgentMeasure: Sendable {
     public enum Kind: String, Sendable {
         /// How things are now.
@@ -62,16 +62,21 @@ public struct AgentMeasure: Sendable {
 }
 
 extension AgentMeasure {
-    /// In the order of `/v1/status`.
-    public static let all = [
+    public static let all = status + [auditMendedElsewhere, auditLeft]
+
+    /// Those of `/v1/status`, in its order.
+    public static let status = [
         members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditMended, auditNotMended,
         auditOpen, diskFree,
     ]
 
+    /// Those of `patina cluster audit`.
+    public static let audit = [members, auditRows, auditPasses, auditMended, auditNotMended, auditMendedElsewhere, auditLeft]
+
     /// Those of `/v1/health`, which begins as Corrosion's does.
     public static let health = [gaps, members, lag, queue, unapplied, waitingForSchema]
 
-    public static let members = AgentMeasure("members", .gauge, "members that are alive or suspected, this node included") {
+    static let members = AgentMeasure("members", .gauge, "members that are alive or suspected, this node included") {
         UInt64(clamping: $0.aliveMembers)
     }
     static let caughtUp = AgentMeasure(
@@ -96,14 +101,18 @@ extension AgentMeasure {
         "p99_lag", .gauge, .seconds,
         "how long the changes of other nodes took to get here: 99 of 100 of the last two minutes; 0 when there were none"
     ) { .real($0.lagSeconds) }
-    public static let auditRows = AgentMeasure("audit.rows", .counter, "rows that were compared with those of other nodes") {
+    static let auditRows = AgentMeasure("audit.rows", .counter, "rows that were compared with those of other nodes") {
         $0.audit.rows
     }
-    public static let auditPasses = AgentMeasure("audit.passes", .counter, "comparisons that have come to their end") { $0.audit.passes }
-    public static let auditMended = AgentMeasure("audit.mended", .counter, "rows that differed and were mended here") { $0.audit.repaired }
-    public static let auditNotMended = AgentMeasure("audit.not_mended", .counter, "rows that were to be mended here, and could not be") {
+    static let auditPasses = AgentMeasure("audit.passes", .counter, "comparisons that have come to their end") { $0.audit.passes }
+    static let auditMended = AgentMeasure("audit.mended", .counter, "rows that differed and were mended here") { $0.audit.repaired }
+    static let auditNotMended = AgentMeasure("audit.not_mended", .counter, "rows that were to be mended here, and could not be") {
         $0.audit.refused
     }
+    static let auditMendedElsewhere = AgentMeasure("audit.mended_elsewhere", .counter, "rows that another node has otherwise than most") {
+        $0.audit.elsewhere
+    }
+    static let auditLeft = AgentMeasure("audit.left", .gauge, "rows that differ, and are left to the next comparison") { $0.audit.left }
     static let auditOpen = AgentMeasure("audit.open", .gauge, "rows that differ without anybody knowing which is right") {
         UInt64($0.audit.unresolved.count)
     }
@@ -114,9 +123,10 @@ extension AgentMeasure {
     /// The table of `docs/http-api.md`.
     package static var table: String {
         let rows = all.map { measure in
-            let isHealth = health.contains { $0.name == measure.name }
-            return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(isHealth ? "yes" : "") | \(measure.meaning) |\n"
+            let places = [("status", status), ("health", health), ("audit", audit)].filter { $0.1.contains { $0.name == measure.name } }
+            let told = places.map(\.0).joined(separator: ", ")
+            return "| `\(measure.name)` | \(measure.kind) | \(measure.unit.rawValue) | \(told) | \(measure.meaning) |\n"
         }
-        return "| name | kind | unit | in the health | meaning |\n|---|---|---|---|---|\n" + rows.joined()
+        return "| name | kind | unit | told by | meaning |\n|---|---|---|---|---|\n" + rows.joined()
     }
 }

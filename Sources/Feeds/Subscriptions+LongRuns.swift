@@ -12,13 +12,13 @@ extension Subscriptions {
         guard longRuns != nil else { return try body(Evaluator.Bound(steps: limits.work, isOver: nil, bytes: bytes)) }
         let (began, allowed) = (clock.start(), patience ?? limits.patience)
         defer {
-            if clock.work(since: began) > limits.patience * Self.overrun {
+            if clock.hasWorked(longerThan: limits.patience * Self.overrun, since: began) {
                 // Once may be the machine's doing.
                 if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
                 subscription.overruns += 1
             }
         }
-        return try body(Evaluator.Bound(steps: .max, isOver: { self.clock.work(since: began) > allowed }, bytes: bytes))
+        return try body(Evaluator.Bound(steps: .max, isOver: { self.clock.hasWorked(longerThan: allowed, since: began) }, bytes: bytes))
     }
 
     /// So many times what a query may take is much longer.

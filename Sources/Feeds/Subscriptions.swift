@@ -56,7 +56,7 @@ public final class Subscriptions {
     ///   - log: where changes are kept, a database of its own; nil: nowhere that outlasts this object.
     ///   - boot: names the run of the operating system; see `SubscriptionLog`.
     ///   - now: a clock that never goes back.
-    ///   - worked: the processor time of the calling thread, by which queries are judged; nil: by `now`.
+    ///   - worked: how long the calling thread has worked, by which queries are judged; nil: by `now`.
     ///   - longRuns: runs queries that take long; nil: they run here, and have a bound of steps in place of one of time.
     ///   - resumed: called from any thread when a client that had enough wants more; `resume` is to be called then.
     public init(

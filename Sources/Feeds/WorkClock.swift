@@ -15,7 +15,7 @@ struct WorkClock {
     private let worked: (@Sendable () -> Instant)?
     private var reading: Start?
 
-    /// - Parameter worked: the processor time of the thread; nil: all time is work.
+    /// - Parameter worked: how long the thread has worked; nil: all time is work.
     init(now: @escaping @Sendable () -> Instant, worked: (@Sendable () -> Instant)?) {
         self.now = now
         self.worked = worked
@@ -35,5 +35,10 @@ struct WorkClock {
         let passed = now() - start.wall
         guard passed > Self.grain, let worked else { return passed }
         return min(passed, worked() - start.worked)
+    }
+
+    /// Cheap as long as less than that has passed.
+    func hasWorked(longerThan limit: Duration, since start: Start) -> Bool {
+        now() - start.wall > limit && worked.map { $0() - start.worked > limit } ?? true
     }
 }

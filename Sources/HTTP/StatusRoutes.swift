@@ -57,7 +57,7 @@ extension APIHandler {
     /// How the node is, in numbers and in sentences. Always 200: whoever wants a verdict asks for the health.
     func statusReply() async -> Response {
         guard let status = await backend.status() else { return .error(503, "the node is shutting down") }
-        var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + AgentMeasure.members(AgentMeasure.all, of: status)
+        var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + AgentMeasure.members(AgentMeasure.status, of: status)
         members.append(JSONValue.Member("problems", .array((status.problems + problems()).map { .string($0) })))
         return .json(200, JSONValue.object(members).json())
     }

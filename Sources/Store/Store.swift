@@ -69,6 +69,8 @@ public final class Store {
     /// Whoever runs other transactions on this store can have long merges give way to them.
     public var courtesy = MergeCourtesy()
     private var isCommitting = false
+    /// A transaction was taken back, and what it changed in memory could not be read again: that comes before the next one.
+    private var isMemoryStale = false
     /// Other connections can read beside this one.
     private var isShared: Bool
     private(set) var isClosed = false
@@ -304,9 +306,11 @@ public final class Store {
             context.setCapturing(true)
             unwritten.doubtOwnRanges()
             note(error)
-            if failure == nil {
+            if failure == nil, !isMemoryStale {
+                isMemoryStale = true
                 try restoreClocks(changes: changes)
                 if changesMemory { try reloadMemory() }
+                isMemoryStale = false
             }
             throw error
         }
@@ -314,6 +318,7 @@ public final class Store {
 
     /// Begins a transaction that holds the write lock from the start.
     func beginWriting() throws(StoreError) {
+        try refreshStaleMemory()
         try connection.statement(.begin).run()
         files.willWrite(connection, numbers.reservation)
         try noticeOtherWriters()
@@ -331,6 +336,12 @@ public final class Store {
     }
 
     // MARK: What is kept in memory, read again
+
+    func refreshStaleMemory() throws(StoreError) {
+        guard isMemoryStale else { return }
+        try reloadMemory()
+        isMemoryStale = false
+    }
 
     func reloadMemory() throws(StoreError) {
         savedMembers = nil

@@ -356,9 +356,9 @@ struct ConfigurationTests {
         #expect(given.store.localKeys == ["jobs"])
         #expect(given.store.largestTransaction == 5_000)
         #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["PERF__LARGEST_TRANSACTION": "0"]) }
-        #expect(plain.longestTransaction == .seconds(60))
-        #expect(try parse(Self.minimal, ["PERF__SQL_TX_TIMEOUT": "5"]).database.longestTransaction == .seconds(5))
-        #expect(try parse(Self.minimal, ["PERF__SQL_TX_TIMEOUT": "0"]).database.longestTransaction == nil)
+        #expect(plain.writer.turn == .seconds(60))
+        #expect(try parse(Self.minimal, ["PERF__SQL_TX_TIMEOUT": "5"]).database.writer.turn == .seconds(5))
+        #expect(try parse(Self.minimal, ["PERF__SQL_TX_TIMEOUT": "0"]).database.writer.turn == nil)
     }
 
     @Test("configuration: the environment overrides, in any case, by alias, coerced")

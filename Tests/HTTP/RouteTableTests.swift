@@ -20,7 +20,7 @@ import Testing
         let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
         let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(AgentMeasure.table)
         #expect(isThere, "write this:\n\(AgentMeasure.table)")
-        let names = AgentMeasure.members(AgentMeasure.all, of: AgentStatus(actor: ActorID(high: 1, low: 1))).map(\.key)
+        let names = AgentMeasure.members(AgentMeasure.status, of: AgentStatus(actor: ActorID(high: 1, low: 1))).map(\.key)
         #expect(Set(names).count == names.count && names.contains("audit"))
     }
 

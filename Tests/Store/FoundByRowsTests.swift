@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaProtocol
 import Testing
 
@@ -6,6 +7,27 @@ import Testing
 @Suite("Versions that are found by their rows")
 struct FoundByRowsTests {
     private static let schema = "CREATE TABLE t (id INTEGER PRIMARY KEY, v, w)"
+
+    @Test("apply: what a merge that was taken back had noted is forgotten, also when that cannot be done at once")
+    func interruptedTwice() throws {
+        let harness = StoreHarness("apply-interrupted-twice")
+        let (writer, other) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
+        defer { for store in [writer, other] { store.close() } }
+        let versions = try (1...3).map { try writer.run("INSERT INTO t VALUES (\($0), 'v', 1)").chunks }
+        other.take(versions[0])
+        #expect(throws: StoreError.interrupted) {
+            try other.write(changesMemory: true) { () throws(StoreError) in
+                other.ledger.apply(.completed(writer.actor, versions: 2...2))
+                other.connection.rollBack()
+                sqlite3_progress_handler(other.connection.handle, 1, { _ in 1 }, nil)
+                throw .interrupted
+            }
+        }
+        sqlite3_progress_handler(other.connection.handle, 0, nil, nil)
+        other.take(versions[2])
+        #expect(other.ledger[writer.actor]?.complete.ranges == [1...1, 3...3])
+        try other.expectSound()
+    }
 
     @Test("apply: versions past the written range are found by their rows, also after gaps, restarts and the removal of key lists")
     func foundByRows() throws {

@@ -27,19 +27,22 @@ def _run(*words: str | pathlib.Path) -> str:
 
 def _keep_public(node: dict[str, Any]) -> None:
     """Dumps have what is declared `package`, too."""
-    if "children" in node:
-        node["children"] = [child for child in node["children"] if not child.get("isInternal")]
-        for child in node["children"]:
-            _keep_public(child)
+    for key in ("children", "accessors"):
+        if key in node:
+            node[key] = [child for child in node[key] if not child.get("isInternal")]
+            for child in node[key]:
+                _keep_public(child)
 
 
 class Package:
     """The sources in `tree`; what is made of them goes to `work`."""
 
     def __init__(self, tree: pathlib.Path, work: pathlib.Path) -> None:
+        shutil.rmtree(work, ignore_errors=True)
         manifest = json.loads(_run("swift", "package", "--package-path", tree, "--scratch-path", work / "manifest", "dump-package"))
         self._targets = {target["name"]: target for target in manifest["targets"]}
         self._libraries = [name for product in manifest["products"] if "library" in product["type"] for name in product["targets"]]
+        self._products = [product["name"] for product in manifest["products"]]
         self._tree, self._work = tree, work
         self._compiled: set[str] = set()
         work.mkdir(parents=True, exist_ok=True)
@@ -51,6 +54,14 @@ class Package:
         modules = [name for name in self._libraries if self._targets[name]["type"] == "regular"]
         texts = [source.read_text() for module in modules for source in self._sources(module)]
         return modules + sorted({name for text in texts for name in re.findall(r"^@_exported import (\w+)$", text, re.MULTILINE)})
+
+    def names(self) -> set[str]:
+        """What no dump has: the products, and what modules pass on of others."""
+        names = {f"the product {name}" for name in self._products}
+        for module in self.offered():
+            for source in self._sources(module):
+                names.update(f"{module}: {line}" for line in re.findall(r"^@_exported import .+$", source.read_text(), re.MULTILINE))
+        return names
 
     def dump(self, module: str) -> pathlib.Path:
         """A file with the module's public declarations."""
@@ -82,3 +93,13 @@ def breaks(earlier: pathlib.Path, present: pathlib.Path) -> list[str]:
     report = present.with_suffix(".txt")
     _run(_tool("swift-api-digester"), "-diagnose-sdk", "-input-paths", earlier, "-input-paths", present, "-o", report)
     return [line for line in report.read_text().splitlines() if line and not line.startswith("/*")]
+
+
+def notices_a_break(dump: pathlib.Path) -> bool:
+    """Whether `breaks` objects when the first type of a dump is taken away."""
+    document = json.loads(dump.read_text())
+    declarations = document["ABIRoot"]["children"]
+    declarations.remove(next(declaration for declaration in declarations if declaration["kind"] == "TypeDecl"))
+    broken = dump.with_name("broken.json")
+    broken.write_text(json.dumps(document))
+    return bool(breaks(dump, broken))

@@ -36,7 +36,10 @@ def compare(commit: str) -> dict[str, list[str]]:
     earlier, present = interfaces.Package(tree, tree / "modules"), interfaces.Package(ROOT, WORK / "modules")
     accepted = set(ACCEPTED.read_text().splitlines())
     offered = present.offered()
-    results = {}
+    results = {
+        "a type that is taken away is noticed": [] if interfaces.notices_a_break(present.dump(offered[0])) else ["it is not"],
+        "all products are there, and pass on what they did": sorted(earlier.names() - present.names()),
+    }
     for module in earlier.offered():
         print(f"comparing {module}", flush=True)
         breaks = interfaces.breaks(earlier.dump(module), present.dump(module)) if module in offered else ["it is offered no more"]

@@ -149,11 +149,8 @@ struct AdminService: Sendable {
             JSONValue.members(
                 ("table", .string(finding.table)), ("key", .string(finding.keyText)), ("cause", .string(finding.cause.rawValue)))
         }
-        let numbers: [AgentMeasure] = [.members, .auditRows, .auditPasses, .auditMended, .auditNotMended]
-        var members = numbers.map { $0.member(of: status) }
+        var members = AgentMeasure.audit.map { $0.member(of: status) }
         members.insert(JSONValue.Member("table", .string(audit.table)), at: 2)
-        members.append(JSONValue.Member("mended_elsewhere", .unsigned(audit.elsewhere)))
-        members.append(JSONValue.Member("left", .unsigned(audit.left)))
         return .object(members + [JSONValue.Member("open", .array(open))])
     }
 

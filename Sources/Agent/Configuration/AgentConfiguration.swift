@@ -3,6 +3,7 @@ import PatinaDNS
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaRuntime
 import PatinaStore
 import PatinaTemplates
 
@@ -57,8 +58,8 @@ public struct AgentConfiguration: Sendable {
         public var store = StoreOptions()
         /// The directory of the log of subscriptions; nil: it lies beside the database.
         public var subscriptionsPath: String?
-        /// `perf.sql_tx_timeout`: how long a transaction may keep others from writing; nil: as long as it needs.
-        public var longestTransaction: Duration? = .seconds(60)
+        /// Has `perf.sql_tx_timeout`.
+        public var writer = WriterBounds()
 
         public init(path: String) {
             self.path = path
@@ -119,7 +120,7 @@ public struct AgentConfiguration: Sendable {
         public var region: String?
         /// The name that other nodes are told, at most `MemberAttributes.textLimit` bytes; nil: that of the system.
         public var hostName: String?
-        public var idleTimeout: Duration = .seconds(30)
+        public var idleTimeout = QUICConfiguration.usualIdleTimeout
         /// Bytes of a UDP payload, fixed; nil: found out.
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false

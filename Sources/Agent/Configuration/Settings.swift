@@ -315,7 +315,7 @@ public enum Settings {
                 + "is ended and taken back. 0: it may for ever"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.integer(key, in: 0...86_400) {
-                new.database.longestTransaction = seconds == 0 ? nil : .seconds(seconds)
+                new.database.writer.turn = seconds == 0 ? nil : .seconds(seconds)
             }
         },
         Setting(

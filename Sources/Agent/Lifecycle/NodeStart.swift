@@ -23,12 +23,12 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
         quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))
     runtime.store = configuration.database.store
     runtime.store.builtInTables = ServiceTables.files
-    runtime.longestTransaction = configuration.database.longestTransaction
+    runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
     runtime.maintenance.logWarningBytes = 4 * runtime.store.logBytes
     runtime.apply(memory)
     // Each takes two descriptors, and one for each sort.
-    runtime.readers = max(4, min(runtime.readers, (OpenFiles.spared - 32) / 3))
+    runtime.readers.connections = max(4, min(runtime.readers.connections, (OpenFiles.spared - 32) / 3))
     runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
     runtime.schema = try SchemaFiles.load(configuration.database.schemaPaths) { logger.warning("\($0)") }
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout

@@ -8,8 +8,15 @@ extension Instant {
     /// The same clock as of some milliseconds ago at most, for a fraction of the price.
     public static var coarseNow: Instant { read(CLOCK_MONOTONIC_COARSE) }
 
-    /// The processor time that the calling thread has had. A system call.
-    public static var ofThread: Instant { read(CLOCK_THREAD_CPUTIME_ID) }
+    /// How long the calling thread has worked: its processor time, and a guess for each time that it waited for the disk or a lock. Not
+    /// the time for which others had the processor. A system call.
+    public static var ofThread: Instant {
+        var usage = rusage()
+        // RUSAGE_THREAD, which Swift does not get from the headers.
+        getrusage(1, &usage)
+        let microseconds = [usage.ru_utime, usage.ru_stime].reduce(0) { $0 + $1.tv_sec * 1_000_000 + $1.tv_usec } + 500 * usage.ru_nvcsw
+        return Instant(nanoseconds: Int64(microseconds) * 1_000)
+    }
 
     private static func read(_ clock: clockid_t) -> Instant {
         var time = timespec()

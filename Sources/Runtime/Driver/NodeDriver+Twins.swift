@@ -15,7 +15,7 @@ extension NodeDriver {
                     }
                     switch parted {
                     case .identityGivenUp: writer.end(because: .identityTaken)
-                    case .renumbered(let changes): if !changes.isEmpty { loop.execute { self.deliver(.storeChanged(changes)) } }
+                    case .renumbered(let changes): if !changes.isEmpty { loop.execute { self.storeChanged(changes) } }
                     }
                     return
                 } catch {

@@ -157,8 +157,15 @@ final class NodeDriver: @unchecked Sendable {
         }
         isHandling = false
         setAlarm()
+    }
+
+    /// Delivers what the store has written, which somebody may wait for. Comes from the writer's thread, never within another event.
+    private func deliverWritten(_ event: Event) {
+        deliver(event)
         if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
     }
+
+    func storeChanged(_ changes: [LedgerChange]) { deliverWritten(.storeChanged(changes)) }
 
     /// Queries ask for gaps as well.
     private func passOnAbsentVersions() {
@@ -176,7 +183,7 @@ final class NodeDriver: @unchecked Sendable {
     func transactionCommitted(_ chunks: [Chunk]) {
         watch?.writes.succeeded()
         watch?.counters.versionsCommitted += 1
-        deliver(.transactionCommitted(chunks))
+        deliverWritten(.transactionCommitted(chunks))
     }
 
     private func stored(
@@ -186,7 +193,7 @@ final class NodeDriver: @unchecked Sendable {
         notePause(now: now)
         if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
         watch?.merged(lags, among: members, now: now)
-        deliver(.stored(token, result))
+        deliverWritten(.stored(token, result))
     }
 
     /// The database refused a write. It is tried again now and then, because nobody else might.

@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// Any task may use it. It must be shut down: what is released without `shutdown()` keeps its threads until the process ends.
 public final class NodeRuntime: AgentBackend {
-    /// How long the steps of a shutdown may take; together less than the 5 seconds that the whole may take.
+    /// How long the steps of a shutdown may take; together 5 seconds, without a recording.
     private enum Patience {
         static let commits = Duration.milliseconds(1_500)
         static let farewell = Duration.milliseconds(700)
@@ -86,16 +86,13 @@ public final class NodeRuntime: AgentBackend {
     }
 
     static func start(_ configuration: RuntimeConfiguration, logger: Logger, binding: TransportBinding) async throws -> NodeRuntime {
-        guard configuration.readers >= 2 else {
-            throw RuntimeError.configuration("a runtime needs at least 2 readers, not \(configuration.readers)")
+        guard configuration.readers.connections >= 2 else {
+            throw RuntimeError.configuration("a runtime needs at least 2 readers, not \(configuration.readers.connections)")
         }
         let entries = try configuration.bootstrap.map { text throws(RuntimeError) in try BootstrapEntry(text) }
         let recorder = try configuration.recording.map { recording throws(RuntimeError) in try EventRecorder(recording, logger: logger) }
         let watchdog = Watchdog(logger: logger)
         let fatal = OneShot<StoreError>()
-        var bounds = WriterQueue.Bounds()
-        bounds.local = configuration.waitingTransactions
-        bounds.turn = configuration.longestTransaction
         watchdog.start()
         let subscriptions = SubscriptionThread(pendingBytes: configuration.unfollowedBytes, fatal: fatal)
         var storeOptions = configuration.store
@@ -105,18 +102,14 @@ public final class NodeRuntime: AgentBackend {
         let opened: WriterThread.Opened
         do {
             opened = try await WriterThread.open(
-                configuration.location, options: storeOptions, bounds: bounds,
+                configuration.location, options: storeOptions, bounds: configuration.writer,
                 maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal)
         } catch {
             watchdog.stop()
             await recorder?.discard(atMost: Patience.recording)
             throw error
         }
-        var readerBounds = ReaderPool.Bounds()
-        readerBounds.connections = configuration.readers
-        readerBounds.waitingQueries = configuration.waitingQueries
-        readerBounds.patience = configuration.consumerPatience
-        let readers = ReaderPool(source: opened.readers, bounds: readerBounds, watchdog: watchdog, fatal: fatal, logger: logger)
+        let readers = ReaderPool(source: opened.readers, bounds: configuration.readers, watchdog: watchdog, fatal: fatal, logger: logger)
         var ownLoop: EventLoop?
         do {
             let loop = try configuration.loop ?? EventLoop.start(named: "patina-node")
@@ -148,7 +141,7 @@ public final class NodeRuntime: AgentBackend {
             if let damage = opened.damagedLog { logger.warning("the database was mended", metadata: ["reason": "\(damage)"]) }
             for file in opened.keptFiles { logger.warning("\(file.description)") }
             let relief = LogRelief(
-                limitPages: 4 * Int(configuration.maintenance.logWarningBytes / CheckpointThread.pageBytes), writer: opened.writer,
+                warningBytes: configuration.maintenance.logWarningBytes, writer: opened.writer,
                 readers: readers, subscriptions: subscriptions)
             let checkpoints = opened.startCheckpoints(configuration, relief, logger: logger, fatal: fatal, driver: driver)
             logger.info(
@@ -366,7 +359,7 @@ public final class NodeRuntime: AgentBackend {
         if !isTransportClosed { logger.warning("the transport did not close in time") }
         _ = try? await driver.loop.submit { driver.stop() }
         if let recorder, await !recorder.close(atMost: Patience.recording) { logger.warning("the recording did not end in time") }
-        // The writer last: the last connection to close takes the write-ahead log away.
+        // The writer last: the last connection to close empties the write-ahead log.
         if await !queriesEnded { logger.warning("a query did not end in time") }
         if let checkpoints, await !checkpoints.close(atMost: Patience.checkpoint) { logger.warning("a checkpoint did not end in time") }
         if await !writer.close(atMost: Patience.store) { logger.warning("the database did not close in time") }
@@ -388,7 +381,7 @@ extension WriterThread.Opened {
             checkpointer, warningBytes: configuration.maintenance.logWarningBytes, relief: relief, logger: logger, fatal: fatal,
             pace: { [writer] in writer.pace($0) }, finish: { [writer] in writer.finishCheckpoint() })
         writer.beginMaintenance(checkpoints, logger: logger) { changes in
-            driver.loop.execute { driver.deliver(.storeChanged(changes)) }
+            driver.loop.execute { driver.storeChanged(changes) }
         }
         return checkpoints
     }

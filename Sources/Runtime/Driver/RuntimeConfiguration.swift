@@ -9,9 +9,8 @@ public struct RuntimeConfiguration: Sendable {
     public var location: StoreLocation
     /// How it is opened. Its `limits` are replaced by `limits` below; who follows it and who moves its log is the runtime's business.
     public var store = StoreOptions()
-    /// How long a local transaction may keep others from writing, merges included, whatever its own timeout; nil: as long as it needs.
-    /// While nobody else wants to write it goes on.
-    public var longestTransaction: Duration? = .seconds(60)
+    public var writer = WriterBounds()
+    public var readers = ReaderBounds()
     /// The directory of the log of subscriptions, made when it is missing; nil: the log lies beside the database.
     public var subscriptionsPath: String?
     public var maintenance = MaintenanceConfiguration()
@@ -46,14 +45,6 @@ public struct RuntimeConfiguration: Sendable {
     /// How often bootstrap names are resolved, and how often while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)
-    /// Read-only connections that may be open at once, at least 2; one or two of them are kept for what other nodes ask for.
-    public var readers = 64
-    /// Local transactions that may wait for the writer; the next one gets `StoreError.busy`.
-    public var waitingTransactions = 1_024
-    /// Queries that may wait for a reader; the next one gets `StoreError.busy`.
-    public var waitingQueries = 1_024
-    /// A query whose consumer takes no rows for so long is ended.
-    public var consumerPatience = Duration.seconds(300)
     /// Seeds the node's random decisions; nil draws one from the system.
     public var seed: UInt64?
     /// Drives the node. Nil: a loop with a thread of its own, so that nothing else delays the protocol.

@@ -45,7 +45,8 @@ public struct QUICConfiguration: Hashable, Sendable {
     /// Who is trusted.
     public var security: QUICSecurity
     /// A connection over which nothing came for this long is lost. Keep-alives are sent at half of it. At least 100 ms.
-    public var idleTimeout: Duration = .seconds(30)
+    public var idleTimeout = Self.usualIdleTimeout
+    public static let usualIdleTimeout = Duration.seconds(30)
     /// Fixes the UDP payload size, in bytes, and turns the search for a larger one off. 1,200 to 65,000.
     public var maximumMTU: Int?
     /// `messageBytes` bounds messages in both directions; `datagramBytes` bounds datagrams that are sent.

@@ -9,32 +9,9 @@ import PatinaStore
 /// and the long ones give way to the others. A query whose client is slow keeps its connection, which is cheap, and no thread. The last
 /// connections are kept for the reads that other nodes' sync asks for, so that queries cannot keep the cluster from converging.
 final class ReaderPool: Sendable {
-    struct Bounds: Hashable, Sendable {
-        /// Connections, and threads, at most; at least 2.
-        var connections = 64
-        /// Queries that wait for a connection. The next one is told to come back later.
-        var waitingQueries = 1_024
-        /// Sync reads that wait; the node asks for no more than it serves sessions, this is the last resort.
-        var waitingReads = 256
-        /// A query whose client takes nothing for so long is ended: an open statement keeps the write-ahead log from being cut.
-        var patience = Duration.seconds(300)
-        /// The same while others wait because all connections are taken.
-        var pressedPatience = Duration.seconds(5)
-
-        init() {}
-
-        /// Connections that queries never get.
-        var reserved: Int { connections > 4 ? 2 : 1 }
-    }
-
     struct Read: Sendable {
         var request: ReadRequest
         var completion: @Sendable (StoreResult) -> Void
-    }
-
-    enum Job: Sendable {
-        case query(RunningQuery)
-        case read(Read)
     }
 
     struct State: Sendable {
@@ -63,7 +40,7 @@ final class ReaderPool: Sendable {
         var jobs: Int { queries.count + resumed.count + reads.count }
     }
 
-    let bounds: Bounds
+    let bounds: ReaderBounds
     let state: Monitor<State>
     let source: ReaderSource
     let watchdog: Watchdog
@@ -75,7 +52,7 @@ final class ReaderPool: Sendable {
     /// Threads for short queries.
     let usualThreads: Int
 
-    init(source: ReaderSource, bounds: Bounds, watchdog: Watchdog, fatal: OneShot<StoreError>, logger: Logger) {
+    init(source: ReaderSource, bounds: ReaderBounds, watchdog: Watchdog, fatal: OneShot<StoreError>, logger: Logger) {
         precondition(bounds.connections >= 2, "a pool needs a connection for queries and one for sync")
         self.source = source
         self.bounds = bounds

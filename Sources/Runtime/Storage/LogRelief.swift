@@ -23,9 +23,9 @@ struct LogRelief: Sendable {
     private let readers: ReaderPool
     private let subscriptions: SubscriptionThread
 
-    /// - Parameter limitPages: nothing is done about a shorter log.
-    init(limitPages: Int, writer: WriterThread, readers: ReaderPool, subscriptions: SubscriptionThread) {
-        self.limitPages = limitPages
+    /// - Parameter warningBytes: of a log that is warned of. Nothing is done about one of less than four times that.
+    init(warningBytes: Int64, writer: WriterThread, readers: ReaderPool, subscriptions: SubscriptionThread) {
+        limitPages = 4 * Int(warningBytes / CheckpointThread.pageBytes)
         nextPages = limitPages
         self.writer = writer
         self.readers = readers
@@ -47,10 +47,14 @@ struct LogRelief: Sendable {
         }
         // Most pages are moved beside the writer and new queries. Those would share the old snapshots, were any left.
         var ended = endQueries().count
+        guard !isEnding else { return outcome }
         readers.pause(false)
-        var left = try checkpointer.run()
+        _ = try checkpointer.run()
         let last = endQueries()
         ended += last.count
+        guard !isEnding else { return outcome }
+        // What the new ones have held back, still beside the writer.
+        var left = try checkpointer.run()
         if last.areGone, holdWriter(hold) {
             // Reads for peers and turns of followed queries go on, and some began before the last page was moved.
             for _ in 0..<3 {

@@ -146,9 +146,6 @@ final class InterruptGate: Sendable {
         if let sooner { watchdog.look(at: sooner) }
     }
 
-    /// The owner of the connection is not in SQLite for a while: it waits for its consumer.
-    func suspend() { state.withLock { $0.deadline = nil } }
-
     /// The job is over; what is still on its way to interrupt it comes too late.
     func leave() { state.withLock { $0 = State(evicted: $0.evicted) } }
 

@@ -31,24 +31,7 @@ struct WriterJob: Sendable {
 struct WriterQueue: Sendable {
     enum Lane: Sendable, CaseIterable { case control, local, operation }
 
-    /// Bounds of the lanes, in jobs that wait.
-    struct Bounds: Hashable, Sendable {
-        /// Local transactions. The next one is told to come back later.
-        var local = 1_024
-        /// Operations of the node, which keeps its own, tighter bounds; this one is the last resort.
-        var operations = 4_096
-        /// Local transactions that run in a row while a merge waits. Without it, busy clients would keep a node from
-        /// ever hearing of the others.
-        var localStreak = 16
-        /// Local transactions that share one commit. The first has to wait for the last one's answer, and a merge for all of them.
-        var group = 64
-        /// No transaction joins a group that began so long ago.
-        var groupDuration = Duration.milliseconds(20)
-        /// How long a local transaction may run while others wait; nil: as long as it needs.
-        var turn: Duration?
-    }
-
-    private let bounds: Bounds
+    private let bounds: WriterBounds
     private var control = Queue<WriterJob>()
     private var local = Queue<WriterJob>()
     private var operations = Queue<WriterJob>()
@@ -56,7 +39,7 @@ struct WriterQueue: Sendable {
     private var returned: WriterJob?
     private var streak = 0
 
-    init(bounds: Bounds) { self.bounds = bounds }
+    init(bounds: WriterBounds) { self.bounds = bounds }
 
     var isEmpty: Bool { !hasCallers && !hasOperations }
     /// Somebody waits for an answer.

@@ -74,7 +74,7 @@ final class WriterThread: Sendable {
     private static let busyLookInterval: Duration = .milliseconds(100)
 
     let state: Monitor<State>
-    private let bounds: WriterQueue.Bounds
+    private let bounds: WriterBounds
     private let maintenance: MaintenanceConfiguration
     private let gate: InterruptGate
     private let fatal: OneShot<StoreError>
@@ -84,7 +84,7 @@ final class WriterThread: Sendable {
     private let closed = OneShot<Void>()
 
     private init(
-        _ interrupter: Interrupter, bounds: WriterQueue.Bounds, maintenance: MaintenanceConfiguration, watchdog: Watchdog,
+        _ interrupter: Interrupter, bounds: WriterBounds, maintenance: MaintenanceConfiguration, watchdog: Watchdog,
         fatal: OneShot<StoreError>
     ) {
         let state = Monitor(State(queue: WriterQueue(bounds: bounds)))
@@ -100,7 +100,7 @@ final class WriterThread: Sendable {
     /// Opens the store on a thread of its own.
     /// - Parameter fatal: completed when the storage breaks.
     static func open(
-        _ location: StoreLocation, options: StoreOptions, bounds: WriterQueue.Bounds,
+        _ location: StoreLocation, options: StoreOptions, bounds: WriterBounds,
         maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>
     ) async throws(StoreError) -> Opened {
         let result: Result<Opened, StoreError> = await withCheckedContinuation { continuation in

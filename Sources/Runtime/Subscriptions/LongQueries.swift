@@ -57,14 +57,14 @@ final class LongQueries: LongRuns {
         ThreadNumber.current.giveWay()
         var next: Running? = first
         while let running = next {
-            let began = Instant.ofThread
-            let deadline = Instant.now + running.run.timeLimit
+            let (began, worked) = (Instant.now, Instant.ofThread)
+            let deadline = began + running.run.timeLimit
             var beginsAnew = false
             let result = running.run.perform(on: readers) {
                 if running.isDisplaced.load(ordering: .relaxed) { beginsAnew = true }
                 return beginsAnew || running.isCancelled || .coarseNow > deadline
             }
-            let took = Instant.ofThread - began
+            let took = min(Instant.now - began, Instant.ofThread - worked)
             next = state.withLockBroadcasting { state in
                 state.running.removeAll { $0 === running }
                 if beginsAnew, !running.isCancelled { state.waiting.append(running.run) }

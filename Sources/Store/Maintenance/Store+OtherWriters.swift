@@ -32,6 +32,7 @@ extension Store {
     func lookForOtherWriters() {
         guard files.haveOthersCommitted(connection) else { return }
         do throws(StoreError) {
+            try refreshStaleMemory()
             try connection.statement(.beginReading).run()
             try noticeOtherWriters()
             // Taking it back would take the temporary triggers along that have just been made.

@@ -132,11 +132,11 @@ import Testing
             _ = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         }
         configuration.bootstrap = []
-        configuration.readers = 1
+        configuration.readers.connections = 1
         await #expect(throws: RuntimeError.self) {
             _ = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         }
-        configuration.readers = 2
+        configuration.readers.connections = 2
         configuration.schema = [SchemaFile(path: "bad.sql", text: "CREATE TABLE (")]
         await #expect(throws: StoreError.self) {
             _ = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)

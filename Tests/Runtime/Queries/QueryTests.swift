@@ -8,7 +8,7 @@ import Testing
 @Suite struct QueryTests {
     private func start(_ directory: TemporaryDirectory, readers: Int = 4) async throws -> NodeRuntime {
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.readers = readers
+        configuration.readers.connections = readers
         return try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
     }
 

@@ -88,7 +88,7 @@ private final class LazySink: RowSink {
     @Test("reader pool: a query waits for a connection no longer than its timeout")
     func crowded() async throws {
         let directory = try TemporaryDirectory()
-        let runtime = try await start(directory) { $0.readers = 2 }
+        let runtime = try await start(directory) { $0.readers.connections = 2 }
         let first = LazySink()
         let cancel = runtime.query(.endlessRows, timeout: nil, into: first)
         _ = await first.began.wait()
@@ -107,7 +107,7 @@ private final class LazySink: RowSink {
     @Test("reader pool: a client that takes nothing for too long loses its query (patience 50 ms)")
     func patience() async throws {
         let directory = try TemporaryDirectory()
-        let runtime = try await start(directory) { $0.consumerPatience = .milliseconds(50) }
+        let runtime = try await start(directory) { $0.readers.patience = .milliseconds(50) }
         let sink = LazySink()
         _ = runtime.query(.endlessRows, timeout: nil, into: sink)
         let error = try #require(await sink.ended.wait() ?? nil)
@@ -119,7 +119,7 @@ private final class LazySink: RowSink {
     @Test("reader pool: closing ends queries that run, rest and wait")
     func closing() async throws {
         let directory = try TemporaryDirectory()
-        let runtime = try await start(directory) { $0.readers = 2 }
+        let runtime = try await start(directory) { $0.readers.connections = 2 }
         let (resting, waiting) = (LazySink(), LazySink())
         _ = runtime.query(.endlessRows, timeout: nil, into: resting)
         _ = await resting.began.wait()

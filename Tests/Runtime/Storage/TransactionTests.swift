@@ -75,7 +75,7 @@ import Testing
     func turn(isLast: Bool) async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.longestTransaction = .milliseconds(200)
+        configuration.writer.turn = .milliseconds(200)
         let runtime = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         let running = await occupyWriter(of: runtime)
         let transactions: [[Statement]] = [[.insert(1), .endlessWrite], [.insert(2)]]
@@ -157,7 +157,7 @@ import Testing
     func busy() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.waitingTransactions = 1
+        configuration.writer.local = 1
         let runtime = try await NodeRuntime.start(configuration, logger: .silent, binding: LoopbackNetwork().binding)
         let running = await occupyWriter(of: runtime)
         let waiting = Task { try await runtime.transact([.insert(2)], timeout: nil) }

@@ -21,6 +21,12 @@ import Testing
         return order
     }
 
+    private func bounds(_ change: (inout WriterBounds) -> Void) -> WriterBounds {
+        var bounds = WriterBounds()
+        change(&bounds)
+        return bounds
+    }
+
     @Test("writer queue: control before local before operation, each in order of arrival")
     func order() {
         var queue = WriterQueue(bounds: .init())
@@ -34,7 +40,7 @@ import Testing
 
     @Test("writer queue: a waiting merge gets its turn after a streak of local transactions (streak 4)")
     func streak() {
-        var queue = WriterQueue(bounds: .init(localStreak: 4))
+        var queue = WriterQueue(bounds: bounds { $0.localStreak = 4 })
         let local = fill(&queue, .local, 10)
         let operations = fill(&queue, .operation, 2)
         var expected = Array(local[0..<4])
@@ -48,7 +54,7 @@ import Testing
 
     @Test("writer queue: local transactions before a merge arrives do not count as a streak")
     func streakStartsWithTheWait() {
-        var queue = WriterQueue(bounds: .init(localStreak: 2))
+        var queue = WriterQueue(bounds: bounds { $0.localStreak = 2 })
         _ = fill(&queue, .local, 5)
         for _ in 0..<3 { _ = queue.next() }
         let operation = fill(&queue, .operation, 1)[0]
@@ -58,7 +64,7 @@ import Testing
 
     @Test("writer queue: a merge that has given way is the first of its lane, behind those who waited (streak 3)")
     func returned() throws {
-        var queue = WriterQueue(bounds: .init(localStreak: 3))
+        var queue = WriterQueue(bounds: bounds { $0.localStreak = 3 })
         let operations = fill(&queue, .operation, 2)
         let next = queue.next()
         let merge = try #require(next)
@@ -75,7 +81,7 @@ import Testing
 
     @Test("writer queue: full lanes refuse, and take again after a removal (bounds 2 and 1)")
     func bounds() {
-        var queue = WriterQueue(bounds: .init(local: 2, operations: 1))
+        var queue = WriterQueue(bounds: bounds { ($0.local, $0.operations) = (2, 1) })
         let local = fill(&queue, .local, 2)
         _ = fill(&queue, .operation, 1)
         let late = JobID.next()
@@ -94,7 +100,7 @@ import Testing
 
     @Test("writer queue: a group takes transactions that follow each other, and ends where something else comes next")
     func group() {
-        var queue = WriterQueue(bounds: .init(localStreak: 3))
+        var queue = WriterQueue(bounds: bounds { $0.localStreak = 3 })
         var transactions: [JobID] = []
         for _ in 0..<4 {
             let id = JobID.next()

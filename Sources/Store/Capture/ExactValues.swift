@@ -96,6 +96,8 @@ final class ExactValues {
 
     /// Takes the triggers away: a schema must not change under them.
     static func unwatch(_ connection: Connection) throws(StoreError) {
+        // Looking opens the temporary database, which every transaction then begins and commits, too.
+        guard connection.mayHaveTemporaryTriggers else { return }
         let triggers = try connection.prepareUncached(
             "SELECT name FROM sqlite_temp_schema WHERE type = 'trigger' AND instr(name, '\(Table.reservedInfix)') > 0")
         var names: [String] = []
@@ -106,6 +108,7 @@ final class ExactValues {
     private static func trigger(
         _ event: String, on table: Table, _ values: [(image: Image, arguments: String)], _ connection: Connection
     ) throws(StoreError) {
+        connection.mayHaveTemporaryTriggers = true
         let calls = values.map { "\(function)(\($0.image.rawValue)\($0.arguments))" }.joined(separator: ", ")
         try connection.execute(
             """

@@ -119,14 +119,19 @@ struct PageWitness: Hashable {
 
     private static func sectors(_ page: [UInt8]) -> [UInt64] {
         let count = page.count / sectorsOfPage
-        return (0..<sectorsOfPage).map { fingerprint(Array(page[($0 * count)..<(($0 + 1) * count)])).high }
+        return page.withUnsafeBytes { bytes in
+            (0..<sectorsOfPage).map { fingerprint(bytes: UnsafeRawBufferPointer(rebasing: bytes[($0 * count)..<(($0 + 1) * count)])).high }
+        }
     }
 
-    static func fingerprint(_ bytes: [UInt8]) -> Fingerprint {
-        fingerprint(
-            bytes.withUnsafeBytes { buffer in
-                (0..<buffer.count / 8).map { UInt64(littleEndian: buffer.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
-            })
+    static func fingerprint(_ bytes: [UInt8]) -> Fingerprint { bytes.withUnsafeBytes(fingerprint(bytes:)) }
+
+    private static func fingerprint(bytes: UnsafeRawBufferPointer) -> Fingerprint {
+        var hasher = Fingerprint.Hasher(seed: magic)
+        for word in 0..<bytes.count / 8 {
+            hasher.combine(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * word, as: UInt64.self)))
+        }
+        return hasher.finish()
     }
 
     private static func fingerprint(_ words: [UInt64]) -> Fingerprint {

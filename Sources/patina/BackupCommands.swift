@@ -75,7 +75,7 @@ struct BackupCommand: ParsableCommand {
 
     /// What the agent sends, to standard output or a file.
     private func receive() async throws {
-        let client = AdminClient(path: global.adminSocket())
+        let client = AdminClient(path: try global.adminSocket())
         guard path != "-" else {
             try await client.receiveSnapshot { Output.bytes($0) }
             return Output.flush()

@@ -40,7 +40,7 @@ struct ClusterAudit: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() async throws {
-        let client = AdminClient(path: global.adminSocket())
+        let client = AdminClient(path: try global.adminSocket())
         do {
             guard let before = try await client.send(.audit(begin: true)).first else { throw Failure("the agent gave no answer") }
             guard before.count("members") > 1 else { throw Failure("no other member answers the agent: there is nothing to compare with") }
@@ -74,8 +74,10 @@ extension JSONValue {
 
 extension GlobalOptions {
     /// The admin socket that is meant: the option's, the configuration's when it can be read, or the one that agents have by default.
-    func adminSocket() -> String {
+    func adminSocket() throws -> String {
         if let adminPath { return adminPath }
-        return (try? AgentConfiguration.load(file: configurationPath))?.admin.socketPath ?? AgentConfiguration.Admin.defaultSocketPath
+        do { return try AgentConfiguration.adminSocket(file: configurationPath) } catch {
+            throw Failure("\(error); or name the agent's socket with --admin-path")
+        }
     }
 }

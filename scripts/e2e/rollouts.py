@@ -75,3 +75,20 @@ def test_all_of_nobody(workspace: Workspace) -> None:
     alone = durable()
     check_equal(alone["enough"], False, f"alone: {alone}")
     check_equal(len(alone["missing"]), 1, f"who is missing: {alone}")
+    second.start()
+    wait_until(lambda: status(first)["members"] == 2, 30, "the other one is back")
+    second.terminate()
+    wait_until(lambda: status(first)["members"] == 1, 20, "the other one has left")
+    check_equal(durable(), {"enough": True, "has": [], "missing": []}, "after the only other one has said goodbye")
+
+
+def test_a_mistake_beside_the_admin_socket(workspace: Workspace) -> None:
+    """Commands find their agent although its configuration has a mistake by now, or say what it is."""
+    agent = workspace.cluster(1)[0]
+    text = agent.configuration.read_text()
+    agent.configuration.write_text(text.replace("[gossip]\n", '[gossip]\nidle_timeout_secs = "soon"\n'))
+    answer = agent.cli("reload")
+    check("idle_timeout_secs" in answer.stdout + answer.stderr, f"the mistake is named: {answer}")
+    agent.configuration.write_text(text + "\n[[")
+    answer = agent.cli("reload", expect=1)
+    check("--admin-path" in answer.stderr, f"what to do is said: {answer}")

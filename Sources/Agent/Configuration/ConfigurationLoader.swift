@@ -18,6 +18,30 @@ extension AgentConfiguration {
     public static func load(
         file: String = defaultFile, environment: [String: String] = Environment.variables
     ) throws(ConfigurationError) -> AgentConfiguration {
+        var configuration = try parse(text(of: file), file: file, environment: environment)
+        configuration.warnings += configuration.exposedFiles(file) + TemplateRule.sharedDestinations(of: configuration.templates)
+        return configuration
+    }
+
+    /// The admin socket that a file names, whatever else is wrong in it: a mistake must not send a command to another agent. The usual one
+    /// when the file cannot be read, or names none.
+    ///
+    /// - Throws: when the file may name one and is not understood that far.
+    public static func adminSocket(file: String, environment: [String: String] = Environment.variables) throws(ConfigurationError) -> String
+    {
+        guard let text = try? text(of: file) else { return Admin.defaultSocketPath }
+        do throws(ConfigurationError) {
+            var tree = try canonical(ConfigurationTable(toml: text, file: file), under: [], file: file)
+            var warnings: [String] = []
+            override(&tree, with: environment, warnings: &warnings)
+            return try ConfigurationReader(tree: tree, file: file).string("admin.uds_path") ?? Admin.defaultSocketPath
+        } catch {
+            guard text.firstRange(of: "admin") == nil else { throw error }
+            return Admin.defaultSocketPath
+        }
+    }
+
+    private static func text(of file: String) throws(ConfigurationError) -> String {
         let bytes: [UInt8]
         do throws(SystemError) {
             bytes = try Files.read(file, limit: maximumFileBytes)
@@ -30,13 +54,9 @@ extension AgentConfiguration {
                 }
             throw .unreadable(file: file, reason: reason)
         }
-        let text: String
-        do throws(SavedText.Mistake) { text = try SavedText.decode(bytes) } catch {
+        do throws(SavedText.Mistake) { return try SavedText.decode(bytes) } catch {
             throw .unreadable(file: file, reason: error.description)
         }
-        var configuration = try parse(text, file: file, environment: environment)
-        configuration.warnings += configuration.exposedFiles(file) + TemplateRule.sharedDestinations(of: configuration.templates)
-        return configuration
     }
 
     /// As `load`, from text. `file` is for messages only.

@@ -319,12 +319,17 @@ final class NodeDriver: @unchecked Sendable {
         case .memberDown: tellIfAlone()
         case .left: left.complete(())
         case .confirmed(let number, var confirmation):
-            // Who was never met has no name, and is missing all the same.
-            if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = [.unmet] }
+            if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = unreached }
             waits.confirmed(number, confirmation)
         case .memberLeft, .refuted, .versionApplied, .malformed, .chunkRefused, .storeFailed: break
         }
         configuration.observe?(notice)
+    }
+
+    /// Whom a node misses that is alone. Who was never met has no name, and is missing all the same; who has said goodbye is not.
+    private var unreached: [ActorID] {
+        let others = members.filter { $0.record.actor != actor }
+        return others.isEmpty ? [.unmet] : others.filter { $0.state != .left }.map(\.record.actor)
     }
 
     private func hear(_ news: News, now: Instant) {

@@ -19,6 +19,8 @@ struct VersionWaits {
 
     /// Tells `told` true once the ledger has all versions.
     mutating func add(_ versions: [ActorVersion], _ ledger: VersionLedger, _ told: OneShot<Bool>) {
+        // Versions count from 1: before the first there is nothing to wait for.
+        let versions = versions.filter { $0.version > 0 }
         if versions.allSatisfy({ ledger.isComplete($0.actor, $0.version) }) { return told.complete(true) }
         // Who has stopped waiting makes room.
         if arrivals.count >= Self.limit { arrivals.removeAll { $0.told.current != nil } }

@@ -73,7 +73,7 @@ extension JSONValue {
 }
 
 extension GlobalOptions {
-    /// The admin socket that is meant: the option's, the configuration's when it can be read, or the one that agents have by default.
+    /// The admin socket that is meant: the option's, or that of `AgentConfiguration.adminSocket`.
     func adminSocket() throws -> String {
         if let adminPath { return adminPath }
         do { return try AgentConfiguration.adminSocket(file: configurationPath) } catch {

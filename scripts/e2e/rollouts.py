@@ -76,7 +76,8 @@ def test_all_of_nobody(workspace: Workspace) -> None:
     check_equal(alone["enough"], False, f"alone: {alone}")
     check_equal(len(alone["missing"]), 1, f"who is missing: {alone}")
     second.start()
-    wait_until(lambda: status(first)["members"] == 2, 30, "the other one is back")
+    # It says goodbye to those alone whom it knows by then.
+    wait_until(lambda: status(first)["members"] == status(second)["members"] == 2, 30, "the other one is back")
     second.terminate()
     wait_until(lambda: status(first)["members"] == 1, 20, "the other one has left")
     check_equal(durable(), {"enough": True, "has": [], "missing": []}, "after the only other one has said goodbye")

@@ -26,7 +26,8 @@ let package = Package(
             providers: [.apt(["libngtcp2-dev", "libngtcp2-crypto-gnutls-dev"])]),
 
         // The house, in the order of the dependency law (ARCHITECTURE.md, section 1).
-        .target(name: "PatinaProtocol", path: "Sources/Protocol", swiftSettings: strict),
+        // It imports nothing, so nothing else would bring along what rounds numbers.
+        .target(name: "PatinaProtocol", path: "Sources/Protocol", swiftSettings: strict, linkerSettings: [.linkedLibrary("m")]),
         .target(name: "PatinaTOML", path: "Sources/TOML", swiftSettings: strict),
         .target(name: "PatinaRhai", path: "Sources/Rhai", swiftSettings: strict),
         .target(name: "PatinaJSON", dependencies: ["PatinaProtocol"], path: "Sources/JSON", swiftSettings: strict),

@@ -51,6 +51,13 @@ static inline void patina_bound_memory_pools(int count, int large) {
 #endif
 }
 
+// Gives the system all whole pages that are free in the pools of malloc().
+static inline void patina_return_freed_memory(void) {
+#ifdef __GLIBC__
+    malloc_trim(0);
+#endif
+}
+
 // posix_spawnp() for a program in a process group of its own, with no signal blocked or ignored, that may open `files` files: a limit is
 // what posix_spawn() cannot set. A descriptor of -1 is inherited, a limit of 0 too. Gives an error number, or 0.
 static inline __attribute__((noinline)) int patina_spawn(

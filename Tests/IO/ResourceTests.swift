@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import Testing
 
@@ -9,6 +10,34 @@ import Testing
 
     private func limits(_ files: [String: String]) -> [Int] {
         AvailableMemory.controlGroups { files[$0] }.map { $0.bytes / Self.mebibyte }.sorted()
+    }
+
+    @Test("memory: what was freed goes back when half is held, and again with each step of growth")
+    func freedMemory() {
+        var memory = FreedMemory(available: 320)
+        // What is held and what of it is used; what is held after the look, and whether the next is urgent.
+        let looks = [
+            (160, 10, 160, false), (161, 155, 155, true), (164, 100, 164, true), (165, 162, 162, true), (171, 100, 171, true),
+            (140, 100, 140, false), (161, 100, 100, true),
+        ]
+        for (before, used, after, isUrgent) in looks {
+            var held = before
+            let answer = memory.look(held: { held }, giveBack: { held = used })
+            #expect(held == after && answer == isUrgent, "with \(before)")
+        }
+    }
+
+    @Test("memory: small pieces that were freed between others are no longer held once they are given back")
+    func givenBack() {
+        let file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
+        defer { close(file) }
+        // 128 MiB, of which every sixteenth piece stays.
+        let pieces = (0..<2_048).map { _ in memset(malloc(1 << 16), 1, 1 << 16) }
+        for (index, piece) in pieces.enumerated() where index % 16 != 15 { free(piece) }
+        defer { for (index, piece) in pieces.enumerated() where index % 16 == 15 { free(piece) } }
+        let before = FreedMemory.held(by: file)
+        patina_return_freed_memory()
+        #expect(before - FreedMemory.held(by: file) > 64 * Self.mebibyte)
     }
 
     @Test("memory: the limits of all control groups above count (second version)")

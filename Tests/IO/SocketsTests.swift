@@ -8,7 +8,10 @@ import Testing
     private static let loopback = Address(ipv4: 0x7F00_0001, port: 0)
 
     /// Accepts `count` connections and gives the loop's view of them.
-    private func accept(_ descriptor: CInt, on loop: EventLoop, count: Int, connect: @escaping @Sendable () -> Void) async throws -> Int {
+    private func accept(
+        _ descriptor: CInt, on loop: EventLoop, count: Int, prepare: (@Sendable (Acceptor) -> Void)? = nil,
+        connect: @escaping @Sendable () -> Void
+    ) async throws -> Int {
         try await withCheckedThrowingContinuation { continuation in
             loop.execute {
                 do {
@@ -23,6 +26,7 @@ import Testing
                     } troubled: {
                         continuation.resume(throwing: $0)
                     }
+                    if let acceptor { prepare?(acceptor) }
                     startThread(named: "client") { connect() }
                 } catch {
                     continuation.resume(throwing: error)
@@ -85,6 +89,34 @@ import Testing
         #expect(count == 1)
         let long = directory + "/" + String(repeating: "s", count: 107)
         #expect(throws: SystemError("listen on \(long)", code: ENAMETOOLONG)) { try Sockets.listen(onUnix: long) }
+        try Files.remove(directory)
+        await loop.stop()
+    }
+
+    @Test("sockets: a connection gets in although the room that was made for it is taken by a file")
+    func roomTaken() async throws {
+        let loop = try EventLoop.start(named: "test")
+        let directory = try Files.makeTemporaryDirectory(prefix: "patina-io-")
+        let path = "\(directory)/s"
+        let descriptor = try Sockets.listen(onUnix: path)
+        let fill: @Sendable (Acceptor) -> Void = { acceptor in
+            let idle = open("/dev/null", O_RDONLY | O_CLOEXEC)
+            var asked = 0
+            acceptor.ceiling = idle + 1
+            acceptor.makeRoom = {
+                asked += 1
+                // The first time, the number is in use again before the connection gets it.
+                return asked == 1 || (asked == 2 && close(idle) == 0)
+            }
+        }
+        let count = try await accept(descriptor, on: loop, count: 1, prepare: fill) {
+            // It stays until the other end goes, so that its number does not become free.
+            guard let client = try? Sockets.connect(toUnix: path) else { return }
+            var wait = pollfd(fd: client, events: Int16(POLLIN), revents: 0)
+            poll(&wait, 1, 60_000)
+            close(client)
+        }
+        #expect(count == 1)
         try Files.remove(directory)
         await loop.stop()
     }

@@ -59,12 +59,15 @@ struct ExactValuesTests {
         for sql in [
             "INSERT INTO t (id, r, number, plain) VALUES (1, 0, \(Self.neighbour), 2.0)",
             "UPDATE t SET number = \(Self.number), plain = 2", "UPDATE t SET number = \(Self.neighbour), plain = 2.0",
+            // Seeds 1017372 and 1067224 of the random cases: as a REAL the greatest integer is 2^63, which is none.
+            "UPDATE t SET number = \(Int64.max), plain = \(Int64.max)", "UPDATE t SET number = number + 1, plain = plain + 1",
+            "UPDATE t SET number = \(Int64.min), plain = \(Int64.min)", "UPDATE t SET number = number - 1, plain = plain - 1",
         ] {
             reader.take(try writer.run(sql).chunks)
             #expect(try reader.rows("SELECT number, plain FROM t") == writer.rows("SELECT number, plain FROM t"), "after \(sql)")
         }
         // What surely stayed as it was is not sent.
-        #expect(try writer.run("UPDATE t SET number = 5").version == 4)
+        #expect(try writer.run("UPDATE t SET number = 5").version == 8)
         #expect(try writer.run("UPDATE t SET number = 5").version == nil)
     }
 

@@ -10,6 +10,8 @@ import PatinaProtocol
 public final class Acceptor {
     /// Connections that are taken in one go; other descriptors of the loop get their turn in between.
     private static let batch = 64
+    /// Connections that one new one may displace: another thread that opens a file meanwhile gets the number that has become free.
+    private static let displaced = 16
     /// How long accepting rests when descriptors or memory are short.
     private static let rest = Duration.milliseconds(100)
 
@@ -24,7 +26,7 @@ public final class Acceptor {
     private var pause: Deadline?
     private var reserve: CInt
     /// The system gives the lowest free number, so one from here on says that few are left.
-    private let ceiling: CInt
+    var ceiling: CInt
 
     /// - Parameters:
     ///   - descriptor: a listening, non-blocking socket; closed by `stop()`.
@@ -57,7 +59,10 @@ public final class Acceptor {
     private func accept() {
         for _ in 0..<Self.batch where watch != nil {
             var connection = accept4(descriptor, nil, nil, CInt(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue))
-            if connection >= ceiling, makeRoom() { connection = Self.lowered(connection) }
+            for _ in 0..<Self.displaced {
+                guard connection >= ceiling, makeRoom() else { break }
+                connection = Self.lowered(connection)
+            }
             if connection >= ceiling {
                 close(connection)
                 return wait(SystemError("accept", code: EMFILE))

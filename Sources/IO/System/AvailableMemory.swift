@@ -26,9 +26,11 @@ public struct AvailableMemory: Hashable, Sendable {
     }
 
     /// Makes this process thrifty where there is less than 1 GiB: all threads share two pools of memory, and what one has freed others can
-    /// take, or the system, where it was large. To be called before most threads are started.
+    /// take, or the system, where it was large or memory gets scarce (`FreedMemory`). To be called once, before most threads are started.
     public func economise() {
-        if bytes < 1 << 30 { patina_bound_memory_pools(2, 1 << 20) }
+        guard bytes < 1 << 30 else { return }
+        patina_bound_memory_pools(2, 1 << 20)
+        FreedMemory.lookAfter(available: bytes)
     }
 
     /// The limits of the control groups that this process is in, and of all above them, as far as they are to be seen here.

@@ -51,7 +51,8 @@ enum HookValue {
         guard case .real(let number) = self else { return isEqual(other) }
         // Without a type a column may hold a REAL that is a whole number.
         if case .integer(let whole) = other { return affinity != .blob && whole.magnitude < 1 << 53 && Double(whole) == number }
-        return Int64(exactly: number) == nil && isEqual(other)
+        // No integer is shown as a fraction, or beyond 2^63. That number itself is no integer, but the greatest ones are rounded to it.
+        return (number != number.rounded() || abs(number) > 0x1p63) && isEqual(other)
     }
 
     /// The value with bytes of its own.

@@ -24,7 +24,7 @@ final class Subscription {
     var time = Duration.zero
     /// Who listens, in the order in which they came.
     var clients: [SubscriptionClient] = []
-    /// When the last client went; nil while there is one.
+    /// When the last client went; nil while there is one, also one that waits for its first rows.
     var idleSince: Instant?
     /// The newest changes in their order, as long as somebody has not got them.
     var newest: [SubscriptionChanges] = []
@@ -34,6 +34,8 @@ final class Subscription {
     var touched = Touched.nothing
     /// The result is in the log alone, and may be behind.
     var isStored = false
+    /// Memory that it takes when it is read from there; 0 where that is not known, as after a start.
+    var storedBytes = 0
     var hasRun = false
     /// A query that takes long does not run again before.
     var restsUntil = Instant.zero

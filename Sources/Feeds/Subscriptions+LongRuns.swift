@@ -112,9 +112,17 @@ extension Subscriptions {
             endings.append((String(subscription.plan.text.prefix(200)), refusal.description))
         }
         for client in subscription.clients { client.sink.end(.failed(refusal.description)) }
-        for start in starting where start.subscription === subscription { start.client.sink.refuse(refusal) }
-        starting.removeAll { $0.subscription === subscription }
+        refuseStarting(subscription, refusal)
         remove(subscription)
+    }
+
+    /// Turns away the clients that wait for the first rows of a query.
+    func refuseStarting(_ subscription: Subscription, _ refusal: SubscriptionRefusal) {
+        for start in starting where start.subscription === subscription {
+            start.client.sink.refuse(refusal)
+            owners[start.client.number] = nil
+        }
+        starting.removeAll { $0.subscription === subscription }
     }
 
     private static let endingLimit = 16
@@ -123,17 +131,5 @@ extension Subscriptions {
     public func takeEndings() -> [(query: String, reason: String)] {
         defer { endings = [] }
         return endings
-    }
-
-    // MARK: Memory
-
-    /// Bytes that results may still take.
-    var spareBytes: Int { room.spare }
-
-    /// Notes what a subscription takes now: its result, and its query's text, which is there a few times.
-    func count(_ subscription: Subscription) {
-        let bytes = subscription.isRemoved ? 0 : subscription.result.bytes + 4 * subscription.identity.utf8.count
-        room.add(bytes - subscription.countedBytes)
-        subscription.countedBytes = bytes
     }
 }

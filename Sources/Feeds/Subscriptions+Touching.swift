@@ -2,6 +2,9 @@ import PatinaProtocol
 import PatinaStore
 
 extension Subscriptions {
+    /// Touched partitions of one query, to which no more are added: it runs whole.
+    private static let waitingPartitions = 2 * ChangedRows.rowLimit
+
     /// Finds out which results the changed rows may touch, and where. A query for which that fails is touched everywhere: its run decides.
     func touch(_ changed: inout ChangedRows) {
         guard !changed.isEmpty else { return }
@@ -21,6 +24,10 @@ extension Subscriptions {
                 guard !subscriptions.isEmpty else { continue }
                 let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
                 for subscription in subscriptions where subscription.isFollowed || subscription.isRunningLong {
+                    // They pile up while it rests, or runs elsewhere.
+                    if case .partitions(let known) = subscription.touched, known.count > Self.waitingPartitions {
+                        subscription.touched = .everything
+                    }
                     if case .everything = subscription.touched { continue }
                     // With the snapshot the changed rows are gone, and nothing would seem to be touched.
                     guard isLoaded, evaluator.connection.hasSnapshot, let partitions = partitions(of: subscription, by: index, until: end)

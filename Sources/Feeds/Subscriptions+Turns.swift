@@ -39,11 +39,12 @@ extension Subscriptions {
     public func prepareTurn() {
         let now = now()
         for subscription in all {
-            guard let idle = subscription.idleSince, !starting.contains(where: { $0.subscription === subscription }) else { continue }
+            guard let idle = subscription.idleSince else { continue }
             if now - idle >= limits.lifetime {
                 remove(subscription)
             } else if !subscription.isStored, now - idle >= limits.idleTime {
-                store(subscription)
+                // Of one that never had a result the log knows nothing, and no client its id.
+                if subscription.hasRun { store(subscription) } else { remove(subscription) }
             }
         }
         var followed = Set(tables.map(\.table))
@@ -95,7 +96,12 @@ extension Subscriptions {
             if isReady { started.append(start) } else { starting.append(start) }
         }
         for start in started where owners[start.client.number] != nil { begin(start.client, of: start.subscription, start.request) }
-        for subscription in news { for client in subscription.clients { send(to: client, of: subscription) } }
+        for subscription in news {
+            for client in subscription.clients { send(to: client, of: subscription) }
+            // Who is behind by more than a piece reads from the log.
+            if subscription.newest.count > 1 || !subscription.clients.contains(where: \.isBusy) { subscription.newest = [] }
+        }
+        shedResults()
         tellTables(changed)
         tellChanges()
         return nil
@@ -174,7 +180,7 @@ extension Subscriptions {
         defer { count(subscription) }
         var found: (rows: [FoundRow], partitions: [[UInt8]]?, took: Duration?)
         do throws(StoreError) {
-            if wasStored { try load(subscription) }
+            if wasStored, try !load(subscription) { return nil }
             do throws(StoreError) {
                 guard let rows = try find(subscription) else { return nil }
                 found = rows
@@ -196,7 +202,7 @@ extension Subscriptions {
             guard !isFirst else {
                 subscription.time = found.took ?? now() - began
                 count(subscription)
-                try checkSize()
+                if spareBytes < 0 { throw room.judged(tooMuchMemory) }
                 try log.save(subscription.number, subscription.id, subscription.query, subscription.result, lastChange: 0)
                 return false
             }
@@ -287,7 +293,6 @@ extension Subscriptions {
         try saveResult(subscription)
         let oldest = subscription.lastChange > limits.history ? subscription.lastChange - limits.history : 0
         try log.forget(subscription.number, before: oldest)
-        try checkSize()
     }
 
     private func pieces(of entries: [SubscriptionLog.Entry]) -> [ArraySlice<SubscriptionLog.Entry>] {
@@ -313,36 +318,11 @@ extension Subscriptions {
         return rows.filter { seen.insert($0.cells).inserted }
     }
 
-    private func checkSize() throws(StoreError) {
-        guard spareBytes < 0 else { return }
-        throw room.judged(
-            .tooLarge(
-                message: "the results of followed queries take more than \(limits.resultBytes >> 20) MiB with this one: ask for fewer rows")
-        )
-    }
-
     /// A step of SQLite's machine, about. Time that was measured would make two runs of a simulation differ.
     private static let step = Duration.nanoseconds(25)
 
     private func rest(_ subscription: Subscription, took: Duration) {
         let ran = longRuns == nil ? Self.step * evaluator.work : took
         if ran > .milliseconds(1) { subscription.restsUntil = now() + ran * limits.restFactor }
-    }
-
-    // MARK: Without listeners
-
-    /// Takes a result out of memory; it is read again, and compared with the query's, when somebody comes.
-    private func store(_ subscription: Subscription) {
-        subscription.result = QueryResult()
-        subscription.isStored = true
-        subscription.touched = .everything
-        count(subscription)
-    }
-
-    private func load(_ subscription: Subscription) throws(StoreError) {
-        (subscription.result, subscription.lastChange) = try log.result(of: subscription.number)
-        subscription.savedChange = subscription.lastChange
-        subscription.isStored = false
-        subscription.hasRun = true
     }
 }

@@ -134,6 +134,7 @@ public final class Subscriptions {
                 begin(client, of: subscription, request)
             } else {
                 starting.append((subscription, client, request))
+                subscription.idleSince = nil
             }
             return client.number
         } catch {
@@ -160,10 +161,11 @@ public final class Subscriptions {
         guard let subscription = owners.removeValue(forKey: number) else { return }
         subscription.clients.removeAll { $0.number == number }
         if subscription.clients.isEmpty {
-            subscription.idleSince = now()
             subscription.snapshot = nil
             subscription.newest = []
-            if !starting.contains(where: { $0.subscription === subscription }) { stopLongRun(of: subscription) }
+            guard !starting.contains(where: { $0.subscription === subscription }) else { return }
+            subscription.idleSince = now()
+            stopLongRun(of: subscription)
         }
     }
 
@@ -183,6 +185,7 @@ public final class Subscriptions {
         do throws(StoreError) {
             let plan = try plan(for: query)
             guard !plan.tables.isEmpty else {
+                forgetIfUnused(plan)
                 throw .statementRefused(
                     message: "at least 1 table is required in FROM / JOIN clause: a query without never changes", sql: "")
             }
@@ -239,11 +242,14 @@ public final class Subscriptions {
         byIdentity[subscription.identity] = nil
         byID[subscription.id] = nil
         subscription.plan.remove(subscription)
-        if subscription.plan.subscriptions.isEmpty {
-            plans[subscription.plan.text] = nil
-            orderedPlans.removeAll { $0 === subscription.plan }
-        }
+        forgetIfUnused(subscription.plan)
         try? log.delete(subscription.number)
+    }
+
+    private func forgetIfUnused(_ plan: QueryPlan) {
+        guard plan.subscriptions.isEmpty else { return }
+        plans[plan.text] = nil
+        orderedPlans.removeAll { $0 === plan }
     }
 
     private func restore(_ saved: SubscriptionLog.Saved) {

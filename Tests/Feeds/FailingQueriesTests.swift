@@ -8,35 +8,6 @@ import Testing
 @testable import PatinaStore
 
 // Goal: what one query does, or fails of, concerns nobody else. Method: queries that fail or take long beside others, on one thread.
-// "Another thread" is a list of runs that the test carries out when it likes.
-
-/// Unchecked: a test has one thread.
-private final class Time: @unchecked Sendable {
-    var now = Instant.zero
-    /// What passes whenever somebody looks at the clock.
-    var pace = Duration.zero
-    /// The time passes without the thread's having a processor.
-    var isStarved = false
-    var worked = Instant.zero
-
-    func look() -> Instant {
-        now = now + pace
-        if !isStarved { worked = worked + pace }
-        return now
-    }
-}
-
-/// Unchecked: a test has one thread.
-private final class Later: LongRuns, @unchecked Sendable {
-    var runs: [LongRun] = []
-    var cancelled: [UInt64] = []
-
-    func begin(_ run: LongRun) { runs.append(run) }
-    func cancel(_ number: UInt64) {
-        cancelled.append(number)
-        runs.removeAll { $0.number == number }
-    }
-}
 
 /// What a run on another thread has found.
 private final class Answer: Sendable {
@@ -54,53 +25,6 @@ private final class TableClient: TableSink, @unchecked Sendable {
     func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
         keys += changes
         return .ready
-    }
-}
-
-private final class Node {
-    let feed = CommitFeed()
-    let store: Store
-    let subscriptions: Subscriptions
-    let time = Time()
-    let later = Later()
-
-    init(_ schema: String, usesThreads: Bool = false, limits: SubscriptionLimits = SubscriptionLimits()) throws {
-        var options = StoreOptions()
-        options.simulated = true
-        options.feed = feed
-        store = try Store(.memory(name: StoreLocation.uniqueName("failing-queries")), options: options)
-        _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema)])
-        subscriptions = try Subscriptions(
-            store.readers(), feed: feed, log: nil, boot: "", limits: limits, random: Random(seed: 1), now: { [time] in time.look() },
-            worked: { [time] in time.worked }, longRuns: usesThreads ? later : nil, resumed: { _ in })
-    }
-
-    deinit {
-        subscriptions.close()
-        store.close()
-    }
-
-    func follow(_ query: String) -> ReplayingClient {
-        let client = ReplayingClient()
-        _ = subscriptions.subscribe(SubscriptionRequest(.query(Statement(query))), client)
-        subscriptions.turn()
-        return client
-    }
-
-    /// Without a turn.
-    func write(_ statements: String...) throws { _ = try store.transact(statements.map { Statement($0) }) }
-
-    func turn() {
-        time.now = time.now + .seconds(700)
-        subscriptions.turn()
-    }
-
-    /// Carries out what was left to other threads, and tells the clients.
-    func runLong() throws {
-        let runs = later.runs
-        later.runs = []
-        for run in runs { subscriptions.finish(run.number, run.perform(on: try store.readers()) { false }, took: .seconds(1)) }
-        subscriptions.turn()
     }
 }
 
@@ -125,7 +49,7 @@ private final class Node {
         arguments: failures.indices, [false, true])
     func rowThatCannotBeJudged(number: Int, usesThreads: Bool) throws {
         let (query, row, reason) = Self.failures[number]
-        let node = try Node(Self.schema, usesThreads: usesThreads)
+        let node = try FollowingNode(Self.schema, usesThreads: usesThreads)
         try node.write("INSERT INTO docs VALUES (9, '{}', 9)", "INSERT INTO other VALUES (1)")
         let (failing, all, other, table) = (
             node.follow(query), node.follow("SELECT id FROM docs"), node.follow("SELECT id FROM other"), TableClient()
@@ -151,7 +75,7 @@ private final class Node {
 
     @Test("followed queries: a row that cannot be judged and is gone again ends nothing")
     func rowThatIsGone() throws {
-        let node = try Node(Self.schema)
+        let node = try FollowingNode(Self.schema)
         let client = node.follow("SELECT id FROM docs WHERE data ->> '$.kind' = 'web'")
         try node.write("INSERT INTO docs VALUES (1, 'plain text', 0)")
         try node.write("UPDATE docs SET data = '{\"kind\":\"web\"}'")
@@ -162,7 +86,7 @@ private final class Node {
 
     @Test("followed queries: one that takes long is run elsewhere, and others hear of their changes meanwhile")
     func longQuery() throws {
-        let node = try Node(Self.schema, usesThreads: true)
+        let node = try FollowingNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1), (2, NULL, 2)")
         let quick = node.follow("SELECT id FROM docs")
         // From here on a look at the clock takes a while, and only long queries look often.
@@ -191,7 +115,7 @@ private final class Node {
 
     @Test("followed queries: a quick one is not taken for a long one when the machine stalls", arguments: [false, true])
     func stalls(isStarved: Bool) throws {
-        let node = try Node(Self.schema, usesThreads: true)
+        let node = try FollowingNode(Self.schema, usesThreads: true)
         let quick = node.follow("SELECT id FROM docs")
         (node.time.pace, node.time.isStarved) = (.milliseconds(200), isStarved)
         for id in 1...4 {
@@ -206,7 +130,7 @@ private final class Node {
 
     @Test("followed queries: a long run ends with its last client")
     func leaving() throws {
-        let node = try Node(Self.schema, usesThreads: true)
+        let node = try FollowingNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let query =
@@ -226,7 +150,7 @@ private final class Node {
     func bounds() throws {
         var limits = SubscriptionLimits()
         limits.resultBytes = 2 << 20
-        let node = try Node(Self.schema, usesThreads: true, limits: limits)
+        let node = try FollowingNode(Self.schema, usesThreads: true, limits: limits)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         let rows = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 99999) SELECT x, id FROM c, docs"
         #expect("\(try #require(node.follow(rows).refusal))".contains("ask for fewer rows"))
@@ -239,10 +163,10 @@ private final class Node {
     }
 
     /// Two queries that find so many rows each, and 4 MiB for both.
-    private func twoLongRuns(rows: Int) throws -> (Node, [ReplayingClient], [LongRun]) {
+    private func twoLongRuns(rows: Int) throws -> (FollowingNode, [ReplayingClient], [LongRun]) {
         var limits = SubscriptionLimits()
         limits.resultBytes = 4 << 20
-        let node = try Node(Self.schema, usesThreads: true, limits: limits)
+        let node = try FollowingNode(Self.schema, usesThreads: true, limits: limits)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let clients = (0..<2).map { number in
@@ -295,7 +219,7 @@ private final class Node {
 
     @Test("followed tables: a row that is as it was is no news")
     func idleWrites() throws {
-        let node = try Node(Self.schema)
+        let node = try FollowingNode(Self.schema)
         try node.write("INSERT INTO docs VALUES (1, 'a', 1), (2, 'b', 2)")
         let table = TableClient()
         _ = node.subscriptions.follow("docs", table)
@@ -318,7 +242,7 @@ private final class Node {
 
     @Test("followed queries: a function that runs long ends within its call when the query's time is over")
     func longFunction() throws {
-        let node = try Node(Self.schema, usesThreads: true)
+        let node = try FollowingNode(Self.schema, usesThreads: true)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         node.time.pace = .milliseconds(5)
         let text = "replace(hex(zeroblob(200000)), '0', 'ü')"
@@ -330,7 +254,7 @@ private final class Node {
 
     @Test("followed queries: to find out what a change touches, all have the time of one turn together")
     func timeOfATurn() throws {
-        let node = try Node(Self.schema, usesThreads: true)
+        let node = try FollowingNode(Self.schema, usesThreads: true)
         try node.write(
             "INSERT INTO docs WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 400) SELECT x, NULL, x FROM c")
         let clients = (1...200).map { node.follow("SELECT d.id FROM docs d, other o WHERE d.n = o.id + \($0)000") }
@@ -350,7 +274,7 @@ private final class Node {
 
     @Test("followed queries: in a STRICT table ANY converts nothing, neither in conditions nor in keys")
     func strictTables() throws {
-        let node = try Node(
+        let node = try FollowingNode(
             """
             CREATE TABLE s (id INTEGER PRIMARY KEY NOT NULL, v ANY) STRICT;
             CREATE TABLE k (id ANY PRIMARY KEY NOT NULL, v TEXT, g ANY AS (id) VIRTUAL) STRICT
@@ -370,7 +294,7 @@ private final class Node {
 
     @Test("followed queries: constraints of generated columns are the table's alone")
     func generatedColumns() throws {
-        let node = try Node(
+        let node = try FollowingNode(
             """
             CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, n INTEGER DEFAULT 1,
                 g INTEGER CHECK (g > 0) AS (n + 1) NOT NULL, h TEXT GENERATED ALWAYS AS (coalesce(n, 'as')) STORED NOT NULL)
@@ -386,7 +310,7 @@ private final class Node {
         "followed queries: an aggregate in a sub-query that is the outer query's makes one row of all",
         arguments: ["SELECT (SELECT max(id)) FROM other", "SELECT (SELECT group_concat(other.id) FROM docs) FROM other"])
     func outerAggregates(query: String) throws {
-        let node = try Node(Self.schema)
+        let node = try FollowingNode(Self.schema)
         try node.write("INSERT INTO docs VALUES (1, NULL, 1)")
         let client = node.follow(query)
         for id in 1...3 {

@@ -111,10 +111,11 @@ import Testing
         }
         let count = try await accept(descriptor, on: loop, count: 1, prepare: fill) {
             // It stays until the other end goes, so that its number does not become free.
-            guard let client = try? Sockets.connect(toUnix: path) else { return }
-            var wait = pollfd(fd: client, events: Int16(POLLIN), revents: 0)
-            poll(&wait, 1, 60_000)
-            close(client)
+            #expect(throws: Never.self) {
+                var client = pollfd(fd: try Sockets.connect(toUnix: path), events: Int16(POLLIN), revents: 0)
+                poll(&client, 1, 60_000)
+                close(client.fd)
+            }
         }
         #expect(count == 1)
         try Files.remove(directory)

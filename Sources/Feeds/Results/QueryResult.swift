@@ -138,9 +138,8 @@ struct QueryResult {
 
     // MARK: From the log
 
-    /// Puts a row back that was there when the process ended.
+    /// Puts a row back that was there when the process ended. No other has its id.
     mutating func restore(_ row: Row, in partition: [UInt8]) {
-        remove(row.id, in: partition)
         partitions[partition, default: []].append(row)
         count += 1
         bytes += Self.size(row, partition)

@@ -33,8 +33,8 @@ final class SubscriptionLog {
     ]
     /// Of the layout above. A log of another one is begun anew.
     private static let format: Int64 = 1
-    /// Bytes of rows in one part of a result.
-    private static let partBytes = 4 << 20
+    /// Bytes of rows in one part of a result. It is in memory three times while it is written.
+    private static let partBytes = 256 << 10
 
     /// - Parameters:
     ///   - location: of the log; nil: it goes with this object.
@@ -193,10 +193,8 @@ final class SubscriptionLog {
             for entry in next {
                 let row = entry.change.row
                 result.reserve(row.id + 1)
-                switch entry.change.kind {
-                case .insert, .update: result.restore(.init(id: row.id, key: entry.key, cells: row.cells), in: entry.partition)
-                case .delete: result.remove(row.id, in: entry.partition)
-                }
+                if entry.change.kind != .insert { result.remove(row.id, in: entry.partition) }
+                if entry.change.kind != .delete { result.restore(.init(id: row.id, key: entry.key, cells: row.cells), in: entry.partition) }
             }
             lastChange = last.change.id
         }

@@ -186,9 +186,16 @@ final class ChangeRecorder {
             CommittedChanges.Entry(table: index, hasBefore: hasBefore, hasAfter: hasAfter, start: changes.bytes.count))
         if hasBefore {
             for column in followed.columns {
-                let value = values.oldKey(column.hook)
-                // A large integer that SQLite shows as REAL is not quite the one that the row had.
-                if column.hook.oldReadsAsReal, case .real(let number) = value, number.magnitude >= 0x1p53 { noteIncomplete(index) }
+                var value = values.oldKey(column.hook)
+                if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
+                    // It may be an integer that SQLite shows as REAL. A large one is not quite the one that the row had; and without a
+                    // type nothing tells a REAL that stays from an integer that becomes it.
+                    if number.magnitude >= 0x1p53 || column.affinity == .blob && hasAfter && value.isEqual(values.updated(column.hook)) {
+                        noteIncomplete(index)
+                    } else if column.affinity != .blob {
+                        value = .integer(Int64(number))
+                    }
+                }
                 value.normalized(column.affinity).append(to: &changes.bytes)
             }
         }

@@ -30,7 +30,7 @@ extension Subscriptions {
         let run = LongRun(
             number: nextLongRun, timeLimit: limits.longRun, sql: subscription.plan.wholeSQL, parameters: subscription.parameters,
             layout: subscription.plan.layout, schema: try evaluator.connection.schemaVersion(),
-            share: ResultRoom.Share(room, own: max(subscription.countedBytes, 1 << 20)))
+            share: ResultRoom.Share(room, own: subscription.countedBytes + 1 << 20))
         nextLongRun += 1
         subscription.isLong = true
         subscription.touched = .nothing

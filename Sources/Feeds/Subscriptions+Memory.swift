@@ -42,8 +42,7 @@ extension Subscriptions {
     /// False when other results have taken its room meanwhile: it stays in the log, and who asked for it is told to come again.
     func load(_ subscription: Subscription) throws(StoreError) -> Bool {
         if subscription.storedBytes <= spareBytes {
-            (subscription.result, subscription.lastChange) = try log.result(of: subscription.number)
-            subscription.savedChange = subscription.lastChange
+            (subscription.result, subscription.lastChange, subscription.savedChange) = try log.result(of: subscription.number)
             subscription.isStored = false
             subscription.hasRun = true
             count(subscription)

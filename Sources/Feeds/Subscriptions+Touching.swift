@@ -9,6 +9,7 @@ extension Subscriptions {
     func touch(_ changed: inout ChangedRows) {
         guard !changed.isEmpty else { return }
         let end = now() + limits.turn
+        var routes = ChangedRoutes()
         for plan in orderedPlans where plan.tables.contains(where: { changed.changes($0) }) {
             let opaqueTables = mutant == .forgetsSubqueries ? [] : plan.opaqueTables
             if plan.steps.isEmpty || opaqueTables.contains(where: { changed.changes($0) })
@@ -18,9 +19,9 @@ extension Subscriptions {
                 continue
             }
             for (index, step) in plan.steps.enumerated() where changed.changes(step.table) {
-                guard let table = evaluator.schema.table(named: step.table) else { continue }
-                let rows = changed.rows(of: step.table, changing: step.columns, table)
-                let subscriptions = plan.subscriptions(whichMayTake: rows, at: index, table)
+                let question = ChangedRoutes.Question(table: step.table, columns: step.columns, routed: step.route?.column)
+                guard let values = routes.values(question, in: changed, evaluator.schema.table(named: step.table)) else { continue }
+                let subscriptions = plan.subscriptions(whichMayTake: values, at: index)
                 guard !subscriptions.isEmpty else { continue }
                 let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
                 for subscription in subscriptions where subscription.isFollowed || subscription.isRunningLong {
@@ -60,19 +61,47 @@ extension Subscriptions {
     }
 }
 
-extension QueryPlan {
-    /// The subscriptions for which a changed row may matter: all, unless a condition tells them apart.
-    fileprivate func subscriptions(whichMayTake rows: [ChangedRows.Row], at step: Int, _ table: QueryTable) -> [Subscription] {
-        guard !rows.isEmpty else { return [] }
-        guard let route = steps[step].route else { return subscriptions }
+/// What the changed rows of a turn have in the columns that queries are told apart by. Many queries ask the same of them, so the rows
+/// are looked at once for each question, and not for each query.
+private struct ChangedRoutes {
+    struct Question: Hashable {
+        var table: String
+        /// Rows count of which one of these has changed; nil: all.
+        var columns: [Int]?
+        /// The column whose values are wanted; nil: none.
+        var routed: Int?
+    }
+
+    private var answers: [Question: Set<RoutingValue>?] = [:]
+
+    /// Nil when no row counts.
+    mutating func values(_ question: Question, in changed: ChangedRows, _ table: @autoclosure () -> QueryTable?) -> Set<RoutingValue>? {
+        if let known = answers[question] { return known }
+        let values = table().flatMap { Self.find(question, changed, $0) }
+        answers.updateValue(values, forKey: question)
+        return values
+    }
+
+    private static func find(_ question: Question, _ changed: ChangedRows, _ table: QueryTable) -> Set<RoutingValue>? {
+        let rows = changed.rows(of: question.table, changing: question.columns, table)
+        guard !rows.isEmpty else { return nil }
+        guard let routed = question.routed else { return [] }
         // Rows have no values of generated columns.
-        let column = route.column - table.columns[..<route.column].count { $0.isGenerated }
+        let column = routed - table.columns[..<routed].count { $0.isGenerated }
         var values = Set<RoutingValue>()
         for row in rows {
             for image in [row.before, row.after].compactMap({ $0 }) + row.alternatives {
                 if let value = RoutingValue(image[column]) { values.insert(value) }
             }
         }
+        return values
+    }
+}
+
+extension QueryPlan {
+    /// The subscriptions for which changed rows may matter that have these values: all, unless a condition tells them apart.
+    fileprivate func subscriptions(whichMayTake values: Set<RoutingValue>, at step: Int) -> [Subscription] {
+        guard let route = steps[step].route else { return subscriptions }
         switch route.operand {
         case .value(let operand):
             guard let wanted = RoutingValue(operand: operand, route.comparison) else { return subscriptions }

@@ -229,7 +229,8 @@ extension Subscriptions {
             share.giveBack()
             return (rows, nil, took)
         }
-        let bytes = max(spareBytes + subscription.countedBytes, 1 << 20)
+        // Where others have outgrown the room this one goes on, and may grow a little: `shedResults` decides who has to go.
+        let bytes = subscription.countedBytes + max(spareBytes, 1 << 20)
         let began = clock.start()
         let isAway = subscription.awayUntil > began.wall
         if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isAway {
@@ -292,7 +293,8 @@ extension Subscriptions {
         guard unsaved > max(limits.history / 2, UInt64(subscription.result.count)) else { return }
         try saveResult(subscription)
         let oldest = subscription.lastChange > limits.history ? subscription.lastChange - limits.history : 0
-        try log.forget(subscription.number, before: oldest)
+        // However many these are, nobody has had them yet.
+        try log.forget(subscription.number, before: min(oldest, subscription.lastChange - UInt64(changes.count)))
     }
 
     private func pieces(of entries: [SubscriptionLog.Entry]) -> [ArraySlice<SubscriptionLog.Entry>] {

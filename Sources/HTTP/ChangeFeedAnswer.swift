@@ -102,7 +102,7 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
         }
         if let origin = event.origin {
             lines.raw(",\"actor\":")
-            lines.string(origin.actor.hexadecimal)
+            lines.actor(origin.actor)
             lines.raw(",\"version\":")
             lines.integer(origin.version)
         }

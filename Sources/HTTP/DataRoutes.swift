@@ -135,7 +135,7 @@ extension APIHandler {
         writer.raw(",\"version\":")
         if let version { writer.integer(version) } else { writer.null() }
         writer.raw(",\"actor_id\":")
-        writer.string(backend.actor.hexadecimal)
+        writer.actor(backend.actor)
     }
 }
 

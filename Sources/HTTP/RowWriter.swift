@@ -74,13 +74,21 @@ struct RowWriter: ~Copyable {
         writer.bytes.withUnsafeBytes { copy($0) }
     }
 
-    /// True when the text is written as it is: ASCII without quotes, backslashes and control characters. Without a branch for each byte.
+    /// True when the text is written as it is: ASCII without quotes, backslashes and control characters. Eight bytes at a time.
     private static func isPlain(_ text: UnsafeRawBufferPointer) -> Bool {
-        var special: UInt8 = 0
-        for byte in text {
-            special |= byte | (byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") ? 0x80 : 0)
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        // The highest bit of some byte is set when one is not ASCII, is below a blank, or equals what it is compared with.
+        func special(_ word: UInt64) -> UInt64 {
+            word | (word &- ones &* 0x20) | ((word ^ (ones &* 0x22)) &- ones) | ((word ^ (ones &* 0x5C)) &- ones)
         }
-        return special < 0x80
+        var found: UInt64 = 0
+        if text.count < 8 {
+            found = special(text.reduce(ones &* 0x41) { $0 << 8 | UInt64($1) })
+        } else {
+            found = special(text.loadUnaligned(fromByteOffset: text.count - 8, as: UInt64.self))
+            for word in 0..<text.count / 8 { found |= special(text.loadUnaligned(fromByteOffset: 8 &* word, as: UInt64.self)) }
+        }
+        return found & (ones &* 0x80) == 0
     }
 
     private mutating func write(_ text: StaticString) {
@@ -104,11 +112,13 @@ struct RowWriter: ~Copyable {
             if isOver { break }
             bound = next
         }
+        // A copy: a store through the property might have changed it, for all that the compiler knows.
+        let memory = memory
         var place = count + digits
         count = place
         repeat {
-            place -= 1
-            memory[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+            place &-= 1
+            memory[place] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
             rest /= 10
         } while rest > 0
     }

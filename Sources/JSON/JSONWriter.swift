@@ -57,16 +57,30 @@ public struct JSONWriter {
     /// Always with a fraction, so that readers can tell it from an integer; NaN and infinities, which JSON lacks, are null.
     public mutating func real(_ value: Double) {
         guard value.isFinite else { return null() }
-        let text = value.description.utf8
-        let exponent = text.firstIndex(of: UInt8(ascii: "e")) ?? text.endIndex
-        let mantissa = text[..<exponent]
-        bytes.append(contentsOf: mantissa)
-        if !mantissa.contains(UInt8(ascii: ".")) { raw(".0") }
-        bytes.append(contentsOf: text[exponent...].filter { $0 != UInt8(ascii: "+") })
+        var text = value.description
+        text.withUTF8 { text in
+            let exponent = text.firstIndex(of: UInt8(ascii: "e")) ?? text.count
+            let mantissa = UnsafeBufferPointer(rebasing: text[..<exponent])
+            bytes.append(contentsOf: mantissa)
+            if !mantissa.contains(UInt8(ascii: ".")) { raw(".0") }
+            for byte in text[exponent...] where byte != UInt8(ascii: "+") { bytes.append(byte) }
+        }
     }
 
     /// Seconds, as a real number.
     public mutating func seconds(_ duration: Duration) { real(Double(duration.nanoseconds) / 1e9) }
+
+    /// A text of 32 hexadecimal digits.
+    package mutating func actor(_ actor: ActorID) {
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 34) { text in
+            text.initialize(repeating: UInt8(ascii: "\""))
+            for place in 0..<32 {
+                let digit = UInt8((place < 16 ? actor.high : actor.low) >> (60 - 4 * (place % 16)) & 15)
+                text[1 + place] = digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
+            }
+            bytes.append(contentsOf: text)
+        }
+    }
 
     public mutating func string(_ text: String) {
         var text = text

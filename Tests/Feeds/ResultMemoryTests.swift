@@ -75,6 +75,16 @@ import Testing
         #expect(node.subscriptions.all.map(\.newest.count) == [0])
     }
 
+    @Test("followed queries: who comes back gets all of a difference, also one that is longer than the history")
+    func longDifference() throws {
+        try fill(8_001...11_000)
+        let client = ReplayingClient()
+        try listen(all, client)
+        try node.write("DELETE FROM big")
+        try listen(SubscriptionRequest(.id(try #require(client.id)), from: 0, skipsRows: true), client)
+        #expect(client.end == nil && client.events.count == 11_000)
+    }
+
     @Test("followed queries: nothing stays of one that is refused, or that is left before it has a result")
     func nothingStays() throws {
         #expect(node.follow("SELECT 1").refusal != nil)

@@ -43,6 +43,22 @@ import Testing
         #expect(writer.count == 0)
     }
 
+    @Test("row writer: each byte is seen in each place of a text, however the words of eight fall", arguments: [1, 7, 8, 9, 16, 17])
+    func places(length: Int) {
+        var writer = RowWriter(capacity: 0)
+        var expected = JSONWriter()
+        for place in 0..<length {
+            for byte in UInt8.min ... .max {
+                let text = Value.text((0..<length).map { $0 == place ? byte : UInt8(ascii: "x") })
+                expected.raw("{\"row\":[1,[")
+                expected.value(text)
+                expected.raw("]]}\n")
+                withCells([text], []) { writer.append(row: $0, number: 1) }
+            }
+        }
+        #expect(writer.take() == expected.bytes)
+    }
+
     /// Cells point to bytes that have to stay where they are.
     private func withCells(_ rest: ArraySlice<Value>, _ cells: [Cell], _ body: (UnsafeBufferPointer<Cell>) -> Void) {
         guard let value = rest.first else { return cells.withUnsafeBufferPointer(body) }

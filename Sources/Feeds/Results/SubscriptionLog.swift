@@ -167,8 +167,8 @@ final class SubscriptionLog {
         try write()
     }
 
-    /// The result as it was after the last change that was logged, and that change's id.
-    func result(of number: Int64) throws(StoreError) -> (result: QueryResult, lastChange: UInt64) {
+    /// The result as it was after the last change that was logged, that change's id, and the id at which it was last written whole.
+    func result(of number: Int64) throws(StoreError) -> (result: QueryResult, lastChange: UInt64, savedChange: UInt64) {
         var result = QueryResult()
         let query = try connection.statement("SELECT next_row, last_change FROM queries WHERE number = ?1")
         try query.bind(1, number)
@@ -178,6 +178,7 @@ final class SubscriptionLog {
             lastChange = UInt64(bitPattern: query.integer(1))
         }
         query.reset()
+        let savedChange = lastChange
         let rows = try connection.statement("SELECT rows FROM results WHERE number = ?1 ORDER BY part")
         try rows.bind(1, number)
         while try rows.step() {
@@ -198,7 +199,7 @@ final class SubscriptionLog {
             }
             lastChange = last.change.id
         }
-        return (result, lastChange)
+        return (result, lastChange, savedChange)
     }
 
     // MARK: Changes

@@ -12,14 +12,14 @@ public struct DeadlineHeap<Item> {
         }
     }
 
+    /// The earliest deadline; nil when there is none. Stored, because other modules would look up the types of the entries each time.
+    public private(set) var earliest: Instant?
     private var entries: [Entry] = []
     private var nextOrder: UInt64 = 0
 
     public init() {}
 
     public var count: Int { entries.count }
-    /// The earliest deadline; nil when there is none.
-    public var earliest: Instant? { entries.first?.deadline }
 
     public mutating func insert(_ item: Item, at deadline: Instant) {
         entries.append(Entry(deadline: deadline, order: nextOrder, item: item))
@@ -31,26 +31,30 @@ public struct DeadlineHeap<Item> {
             entries.swapAt(child, parent)
             child = parent
         }
+        earliest = entries[0].deadline
     }
 
     /// Takes the earliest item out if its deadline is not after `now`.
     public mutating func popDue(now: Instant) -> Item? {
-        guard let first = entries.first, first.deadline <= now else { return nil }
+        guard let due = earliest, due <= now else { return nil }
+        let item = entries[0].item
         let last = entries.removeLast()
         if !entries.isEmpty {
             entries[0] = last
             sink()
         }
-        return first.item
+        earliest = entries.first?.deadline
+        return item
     }
 
-    public mutating func removeAll() { entries.removeAll() }
+    public mutating func removeAll() { (entries, earliest) = ([], nil) }
 
     /// Removes every item of which `isGone` says so.
     mutating func removeAll(where isGone: (Item) -> Bool) {
         let kept = entries.filter { !isGone($0.item) }
         // In ascending order, which is a heap.
         entries = kept.sorted(by: <)
+        earliest = entries.first?.deadline
     }
 
     private mutating func sink() {

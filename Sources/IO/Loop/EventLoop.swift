@@ -206,9 +206,11 @@ public final class EventLoop: @unchecked Sendable {
         var batch: [Work] = []
         while true {
             // What this adds waits for its turn, so that descriptors get theirs.
-            swap(&batch, &local)
-            for work in batch { perform(work) }
-            batch.removeAll(keepingCapacity: batch.count <= 1_024)
+            if !local.isEmpty {
+                swap(&batch, &local)
+                for work in batch { perform(work) }
+                batch.removeAll(keepingCapacity: batch.count <= 1_024)
+            }
             fireDeadlines()
             switch collect() {
             case .stopped:

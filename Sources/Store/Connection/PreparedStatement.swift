@@ -195,12 +195,16 @@ package final class PreparedStatement {
 
     /// The value without a copy, valid until the next step.
     func cell(_ index: Int32) -> Cell {
-        switch sqlite3_column_type(handle, index) {
-        case SQLITE_INTEGER: .integer(sqlite3_column_int64(handle, index))
-        case SQLITE_FLOAT: .real(sqlite3_column_double(handle, index))
-        case SQLITE_TEXT: .text(textBytes(index))
-        case SQLITE_BLOB: .blob(bytes(index))
-        default: .null
+        // Each `sqlite3_column_…` looks for the value anew, and for errors. No other thread uses the connection meanwhile.
+        let value = sqlite3_column_value(handle, index)
+        switch sqlite3_value_type(value) {
+        case SQLITE_INTEGER: return .integer(sqlite3_value_int64(value))
+        case SQLITE_FLOAT: return .real(sqlite3_value_double(value))
+        case SQLITE_TEXT:
+            guard let text = sqlite3_value_text(value) else { return .text(textBytes(index)) }
+            return .text(UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(value))))
+        case SQLITE_BLOB: return .blob(bytes(index))
+        default: return .null
         }
     }
 

@@ -44,7 +44,7 @@ package struct MaintenancePlan: Sendable {
 
     /// When there is something to do, provided that nobody waits.
     package var earliest: Instant {
-        let task = due.map(\.at).min() ?? last
+        let task = due.lazy.map { $0.at }.min() ?? last
         return isUpkeepNeeded ? min(task, max(last, upkeepWait)) : task
     }
 

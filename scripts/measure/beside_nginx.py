@@ -200,9 +200,9 @@ def main():
         f"Median of {parsed.rounds} rounds of {parsed.seconds} s; in each, every load runs once at nginx and once at the agent. Reads are `SELECT … WHERE id = ?` "
         f"over {ROWS:,} rows, writes single-row transactions. Ratios are medians of the rounds' ratios.",
         ["load", "nginx, requests/s", "Patina, requests/s", "ratio", "goal"],
-        [row("point queries, 1 connection", "query", 1, "≥ 0.5"), row("point queries, 32 connections", "query", 32, "≥ 0.55"),
-         row("single-row transactions, `normal`, 1 connection", "insert", 1, "≥ 0.25"),
-         row("the same, 32 connections", "insert", 32, "≥ 0.35"),
+        [row("point queries, 1 connection", "query", 1, "≥ 0.6"), row("point queries, 32 connections", "query", 32, "≥ 0.65"),
+         row("single-row transactions, `normal`, 1 connection", "insert", 1, "≥ 0.3"),
+         row("the same, 32 connections", "insert", 32, "≥ 0.45"),
          row("single-row transactions, `full`, 1 connection", "insert", 1, "", "durable"),
          row("the same, 32 connections", "insert", 32, "", "durable")])
     print_fragment(
@@ -211,7 +211,7 @@ def main():
         [["by HTTP/2 with prior knowledge", f"{median['h2c']:,.0f} requests/s", f"{median['h2c'] / usual:.2f}", "≥ 0.5"],
          ["while four clients run queries of minutes", f"{median['crowded']:,.0f} requests/s, p99 {median['crowded p99']:.1f} ms",
           f"{median['crowded'] / usual:.2f}", "≥ 0.33, p99 ≤ 10 ms"],
-         ["a stream of 1,000,000 rows", f"{median['stream']:.0f} MB/s, {median['growth']:.0f} MiB more memory", "–", "≥ 150 MB/s, flat memory"],
+         ["a stream of 1,000,000 rows", f"{median['stream']:.0f} MB/s, {median['growth']:.0f} MiB more memory", "–", "≥ 250 MB/s, flat memory"],
          ["processor time of a query, 1 and 32 connections", f"{median[('cpu', 'query', 1)]:.0f} µs, {median[('cpu', 'query', 32)]:.0f} µs", "–", "–"]])
 
 

@@ -9,8 +9,6 @@ from common import Workspace, arguments, print_fragment
 from harness import Agent
 
 SCHEMA = "CREATE TABLE rows (id INTEGER PRIMARY KEY NOT NULL, payload TEXT);"
-# The agent looks at its files by the clock. Under valgrind a request takes so long that these looks would seem to be a part of it.
-UNTIMED = ["--toggle-collect=*lookAfterFile*", "--collect-atstart=yes"]
 
 
 def count(patina: str, requests: int) -> tuple[float, float]:
@@ -19,7 +17,7 @@ def count(patina: str, requests: int) -> tuple[float, float]:
     try:
         agent = Agent(workspace, "agent", schema=SCHEMA)
         prefix = agent.directory / "counts"
-        agent.prefix = ["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={prefix}", *UNTIMED]
+        agent.prefix = ["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={prefix}"]
         client = agent.start().client(timeout=120)
 
         def control(*words: str) -> None:
@@ -50,7 +48,7 @@ def main() -> None:
         (name, f"{old:,.0f}", f"{new:,.0f}", f"{100 * new / old - 100:+.1f}%")
         for name, old, new in zip(("a transaction of one row", "a point query"), before, now, strict=True)
     ]
-    text = "Counted by callgrind, in all threads, without the looks at its files that the agent takes by the clock."
+    text = "Counted by callgrind, in all threads. Work that is due by the clock is in it: more, the busier the machine."
     print_fragment("Instructions of a request", text, ["", "the other build", "this one", "change"], rows)
 
 

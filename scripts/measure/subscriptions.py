@@ -139,7 +139,7 @@ def main():
     texts = [f"SELECT id, n FROM items WHERE grp = {number} AND name <> 'x{number}'" for number in range(count)]
     loads = [
         (f"one text, {count} parameters; 1,000 writes/s, each for one subscriber", parameters, 1_000, 1, 15),
-        (f"{count} different filters; 1,000 writes/s, each for one subscriber", texts, 1_000, 1, 50),
+        (f"{count} different filters; 1,000 writes/s, each for one subscriber", texts, 1_000, 1, 30),
         (f"{count} clients of one query; 50 writes/s", ["SELECT id, n FROM items WHERE id < 100"] * count, 50, count, 25),
     ]
     for what, queries, rate, expected, goal in loads:

@@ -47,6 +47,18 @@ struct ExactValuesTests {
         try reader.expectSound()
     }
 
+    @Test("exact keys: the REAL that SQLite takes for the least integer is refused as a key", arguments: ["INT", "NUMERIC", ""])
+    func leastKey(type: String) throws {
+        let store = try StoreHarness("least-key-\(type)").store(1, schema: "CREATE TABLE t (k \(type) NOT NULL PRIMARY KEY, v)")
+        defer { store.close() }
+        _ = try store.run("INSERT INTO t VALUES (\(Int64.min), 1), (-1e19, 2)")
+        for sql in ["REPLACE INTO t VALUES (\(Int64.min) - 1, 3)", "UPDATE t SET k = k - 1 WHERE v = 1"] {
+            let error = #expect(throws: (any Error).self) { try store.run(sql) }
+            #expect("\(try #require(error))".contains("write the integer"))
+        }
+        #expect(try store.text("SELECT v FROM t ORDER BY v") == ["1", "2"])
+    }
+
     @Test("exact keys: a changed value arrives although the hook shows the old one as it would be as REAL")
     func values() throws {
         let harness = StoreHarness("exact-values")

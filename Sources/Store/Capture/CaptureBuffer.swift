@@ -129,7 +129,7 @@ struct CaptureBuffer {
     // MARK: Events
 
     mutating func recordInsert(_ values: HookValues, _ table: Table, index: Int, rowid: Int64) {
-        let key = appendKey(table) { values.inserted($0) }
+        let key = appendKey(table, isNew: true) { values.inserted($0) }
         let start = bytes.count
         appendAll(values, table)
         append(.insert, table: index, rowid: rowid, from: key.lowerBound, payload: start)
@@ -206,7 +206,7 @@ struct CaptureBuffer {
 
     private mutating func recordMove(_ values: HookValues, _ table: Table, index: Int, rowid: Int64, newRowid: Int64) {
         let key = appendKey(table) { values.oldKey($0) }
-        let newKey = appendKey(table) { values.updated($0) }
+        let newKey = appendKey(table, isNew: true) { values.updated($0) }
         let start = bytes.count
         for number in table.capture.indices {
             let (state, value) = values.change(number, of: table)
@@ -251,19 +251,19 @@ struct CaptureBuffer {
         events.append(Event(kind, table: table, rowid: rowid, newRowid: newRowid, starts: starts, end: bytes.count))
     }
 
-    private mutating func appendKey(_ table: Table, _ value: (HookIndexes) -> HookValue) -> Range<Int> {
+    private mutating func appendKey(_ table: Table, isNew: Bool = false, _ value: (HookIndexes) -> HookValue) -> Range<Int> {
         let start = bytes.count
         bytes.append(UInt8(table.keyColumns.count))
         for (position, column) in table.keyCapture.enumerated() {
             let present = value(column.hook).normalized(column.affinity)
-            if column.affinity == .blob, case .real(let number) = present, Int64(exactly: number) != nil {
+            if case .real(let number) = present, isNew, column.affinity.confuses(key: number) {
                 // SQLite takes it for the same key as the integer, and everybody who compares bytes does not.
                 violation =
                     violation
                     ?? .statementRefused(
                         message:
-                            "key column \(table.keyColumns[position].name) of table \(table.name) has no type, and \(number) would be the "
-                            + "same key as the integer for SQLite: write the integer, or declare a type", sql: "")
+                            "key column \(table.keyColumns[position].name) of table \(table.name) keeps \(number) as a REAL, which would "
+                            + "be the same key as the integer for SQLite: write the integer, or declare a type that converts it", sql: "")
             }
             present.appendKeyColumn(to: &bytes)
         }

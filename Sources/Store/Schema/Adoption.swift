@@ -66,7 +66,7 @@ private struct AdoptableRow {
             switch sqlite3_column_type(row.handle, index) {
             case SQLITE_NULL:
                 throw refusal("has a row without a key: its column '\(column.name)' is NULL", finding: "\(quoted(column.name)) IS NULL")
-            case SQLITE_FLOAT where column.affinity == .blob && Int64(exactly: sqlite3_column_double(row.handle, index)) != nil:
+            case SQLITE_FLOAT where column.affinity.confuses(key: sqlite3_column_double(row.handle, index)):
                 throw refusal(
                     "has the key \(key(of: row, from: first)), which SQLite takes for the integer and nobody else does; write the integer",
                     finding: "typeof(\(quoted(column.name))) = 'real'")

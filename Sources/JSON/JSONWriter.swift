@@ -70,7 +70,7 @@ public struct JSONWriter {
     /// Seconds, as a real number.
     public mutating func seconds(_ duration: Duration) { real(Double(duration.nanoseconds) / 1e9) }
 
-    /// A text of 32 hexadecimal digits.
+    /// `ActorID.hexadecimal` without the arrays and the string that it makes: the answer of each transaction has it.
     package mutating func actor(_ actor: ActorID) {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 34) { text in
             text.initialize(repeating: UInt8(ascii: "\""))

@@ -4,6 +4,8 @@ struct AttributePool: Sendable {
     typealias Index = UInt32
 
     private var values = [MemberAttributes()]
+    /// By the same index.
+    private(set) var traits = [MemberTraits()]
     /// How many members have each.
     private var uses = [0]
     private var free: [Index] = []
@@ -37,10 +39,12 @@ struct AttributePool: Sendable {
         if let reused = free.popLast() {
             place = reused
             values[Int(place)] = attributes
+            traits[Int(place)] = MemberTraits(attributes)
             uses[Int(place)] = 1
         } else {
             place = Index(values.count)
             values.append(attributes)
+            traits.append(MemberTraits(attributes))
             uses.append(1)
         }
         places[attributes] = place

@@ -143,6 +143,25 @@ public struct MemberAttributes: Hashable, Sendable {
         return (try? MemberAttributes(bytes: bytes[...] + writer.bytes)) ?? self
     }
 
+    /// The same with these features besides those that it has; as it is when that would exceed `byteLimit`.
+    package func with(features more: MemberFeatures) -> MemberAttributes {
+        features.isSuperset(of: more) ? self : with(.features, features.union(more).bytes)
+    }
+
+    /// The same with another content in one field; as it is when that would exceed `byteLimit`.
+    func with(_ key: Key, _ content: [UInt8]) -> MemberAttributes {
+        var fields = [(number: key.rawValue, content: content[...])]
+        var reader = ByteReader(bytes)
+        while !reader.isAtEnd, let number = try? reader.readVarint(), let content = try? reader.readBytes() {
+            if number != key.rawValue { fields.append((number, content)) }
+        }
+        var writer = ByteWriter()
+        for field in fields.sorted(by: { $0.number < $1.number }) {
+            Self.write(Key(rawValue: field.number), Array(field.content), to: &writer)
+        }
+        return (try? MemberAttributes(bytes: writer.bytes[...])) ?? self
+    }
+
     private func text(_ key: Key) -> String? { self[key].flatMap { String(validating: $0, as: UTF8.self) } }
 
     private static func write(_ key: Key, _ content: [UInt8], to writer: inout ByteWriter) {
@@ -164,28 +183,5 @@ public struct FormerIdentity: Hashable, Sendable {
         self.actor = actor
         self.floor = floor
         self.startedAt = startedAt
-    }
-}
-
-/// Things that some builds can do and others cannot, so that two that can do one may use it. No bit has a meaning yet.
-public struct MemberFeatures: OptionSet, Hashable, Sendable {
-    public let rawValue: UInt64
-    public init(rawValue: UInt64) { self.rawValue = rawValue }
-
-    /// Bits above the 64th are of builds that this one cannot talk to about them.
-    fileprivate init(bytes: ArraySlice<UInt8>) {
-        var value: UInt64 = 0
-        for (index, byte) in bytes.prefix(8).enumerated() { value |= UInt64(byte) << UInt64(8 * index) }
-        rawValue = value
-    }
-
-    fileprivate var bytes: [UInt8] {
-        var rest = rawValue
-        var result: [UInt8] = []
-        while rest > 0 {
-            result.append(UInt8(truncatingIfNeeded: rest))
-            rest >>= 8
-        }
-        return result
     }
 }

@@ -51,6 +51,8 @@ public struct Node: ~Copyable {
     ///   - ledger: what the store knew when it was opened.
     ///   - members: the members that were persisted, to rejoin through when no bootstrap address answers.
     public init(configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]) {
+        var configuration = configuration
+        configuration.attributes = configuration.attributes.with(features: .core)
         self.configuration = configuration
         self.ledger = ledger
         let random = Random(seed: configuration.seed)
@@ -162,7 +164,11 @@ public struct Node: ~Copyable {
         sync.handle(event, now: now, context: context, into: &syncOutputs)
     }
 
-    private var context: NodeContext { NodeContext(members: membership.members, ledger: ledger, intake: intake) }
+    private var context: NodeContext {
+        NodeContext(
+            members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits,
+            revision: membership.view.low ^ membership.attributesView.low)
+    }
 
     private mutating func receive(_ bytes: [UInt8], from sender: Address, isDatagram: Bool, now: Instant, into effects: inout Effects) {
         var reader = ByteReader(bytes)

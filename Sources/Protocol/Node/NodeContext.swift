@@ -6,6 +6,16 @@ struct NodeContext {
     var members: MemberTable
     var ledger: VersionLedger
     var intake: Intake
+    /// By the index that an entry of `members` has for its attributes.
+    var traits = [MemberTraits()]
+    /// Another number whenever members come, go, object or say something else of themselves.
+    var revision: UInt64 = 0
+
+    /// Those of another member; none while its attributes are not known.
+    func traits(at place: MemberTable.Place) -> MemberTraits { traits[Int(members[place].attributes)] }
+
+    /// What another member's build can do; nothing while that is not known.
+    func features(of actor: ActorID) -> MemberFeatures { members.place(of: actor).map { traits(at: $0).features } ?? [] }
 
     /// True for a chunk that is on disk or on its way there.
     func isKnown(_ id: ChunkID) -> Bool { ledger.contains(id) || intake.contains(id) }

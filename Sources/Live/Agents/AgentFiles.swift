@@ -70,7 +70,8 @@ struct AgentFiles: Sendable {
     ) throws(LiveError) {
         let machine = plan.settings[node].machine
         let bootstrap = plan.contacts[node].map { TOMLText.quote(addresses.advertised($0).description) }.joined(separator: ", ")
-        let region = plan.scenario.topology.region(of: node).map { "\nregion = " + TOMLText.quote($0.name) } ?? ""
+        let region =
+            plan.scenario.topology.region(of: node).flatMap { machine.knowsRegion ? "\nregion = " + TOMLText.quote($0.name) : nil } ?? ""
         try Self.write(
             """
             [db]

@@ -1,8 +1,8 @@
 /// Pushes changes through the cluster and repairs what a link or a dead node lost.
 ///
-/// A new chunk goes down the eager tree of its origin, as it came; its name is collected and goes down the lazy tree
-/// (`DisseminationTree`). Whoever hears a name and does not see the chunk soon asks for it (`MissingChunks`), and is
-/// answered from the `PayloadCache`. What is still missing then is the business of sync.
+/// A new chunk goes down the regional trees, as it came (`Route`); in a small cluster, and while former builds are there, down the ring
+/// tree of its origin (`RingTree`). Its name is collected and announced to others. Whoever hears a name and does not see the chunk soon asks
+/// for it (`MissingChunks`), and is answered from the `PayloadCache`. What is still missing then is the business of sync.
 ///
 /// A chunk is passed on at first sight, before the store has answered, and even when the queue before the store is full:
 /// one slow disk must not cut off everybody below it in the tree. But only the store's answer makes a chunk *known*, so
@@ -12,7 +12,7 @@ public struct Broadcast: ~Copyable {
     public enum Timer: Hashable, Sendable {
         /// Collected announcements are due.
         case announce
-        /// A missing chunk has been waited for long enough.
+        /// Something has been waited for long enough: a missing chunk, a receipt, more for a batch, more members.
         case graft
     }
 
@@ -21,6 +21,7 @@ public struct Broadcast: ~Copyable {
         case committed([Chunk])
         /// The body of a broadcast message.
         case received(ByteReader, from: Address)
+        case peerLost(Address)
         case deadlinePassed(Timer)
     }
 
@@ -34,31 +35,55 @@ public struct Broadcast: ~Copyable {
         case confirmed(VersionList, by: ActorID)
         /// Somebody does not hear a member, and wants it asked.
         case sent(VersionList, to: ActorID)
+        /// Nobody has said where this node is; now it knows.
+        case regionFound(UInt64)
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
     }
 
-    private struct Payload {
-        var bytes: ArraySlice<UInt8>
-        /// Links travelled so far.
-        var hops: UInt64
+    /// Who is told the name of a chunk.
+    enum Audience: Sendable {
+        /// The lazy children in the ring tree, or the lazy peers in the learnt one.
+        case lazy
+        /// The eager children too, because the chunk was not pushed.
+        case children
+        /// One member of this node's region.
+        case neighbour
     }
 
-    private let actor: ActorID
+    let actor: ActorID
     var address: Address
-    private let envelope: Envelope
-    private let configuration: BroadcastConfiguration
-    private let limits: Limits
+    let envelope: Envelope
+    let configuration: BroadcastConfiguration
+    let limits: Limits
     private var random: Random
     var chaos: Chaos
     private(set) var cache: PayloadCache
-    private(set) var missing: MissingChunks
-    /// Names for the next announcement. `toAll`: to the children in both trees, because the chunk was not pushed.
-    private var announcing: [(id: ChunkID, toAll: Bool)] = []
+    var missing: MissingChunks
+    /// Names for the next announcement.
+    var announcing: [(id: ChunkID, audience: Audience)] = []
     /// When the outstanding timers fire; nil when there is none.
-    private var announceAt: Instant?
-    private var graftAt: Instant?
+    var announceAt: Instant?
+    private var wakeAt: Instant?
+
+    /// `MemberTraits.region` of this node.
+    var home: UInt64
+    var map = RegionMap()
+    /// The members have changed since `map`, or `learnt`, was made.
+    var isMapStale = true
+    var handovers = Handovers()
+    var batches = Batches()
+    var contacts = Contacts()
+    /// Until then others may not know all members that this node knows.
+    var unsettledUntil = Instant.zero
+    /// When the contacts are looked after next, and were last.
+    var lookAt: Instant?
+    var lastLook = Instant(nanoseconds: .min / 2)
+    var hasBeenRegional = false
+    /// Since when it is this node's turn to name a region.
+    var foundingSince: Instant?
+    var learnt = LearntTree()
 
     init(configuration: NodeConfiguration, random: Random) {
         actor = configuration.actor
@@ -67,6 +92,7 @@ public struct Broadcast: ~Copyable {
         self.configuration = configuration.broadcast.sane
         limits = configuration.limits
         self.random = random
+        home = MemberTraits(configuration.attributes).region
         chaos = Chaos(configuration.chaos, random: random)
         cache = PayloadCache(
             chunkLimit: limits.cachedChunks, byteLimit: limits.cachedBytes, lifetime: configuration.broadcast.cacheLifetime)
@@ -75,61 +101,87 @@ public struct Broadcast: ~Copyable {
 
     mutating func handle(_ event: Event, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         switch event {
-        case .committed(let chunks): commit(chunks, now: now, members: context.members, into: &outputs)
+        case .committed(let chunks): commit(chunks, now: now, context: context, into: &outputs)
         case .received(let reader, let sender): receive(reader, from: sender, now: now, context: context, into: &outputs)
+        case .peerLost(let peer): peerLost(peer, now: now, context: context, into: &outputs)
         case .deadlinePassed(.announce):
             announceAt = nil
             if chaos.point(.announcementLate) { return scheduleAnnouncement(now: now, into: &outputs) }
-            announce(members: context.members, into: &outputs)
+            announce(context: context, into: &outputs)
         case .deadlinePassed(.graft):
-            if let due = graftAt, due <= now { graftAt = nil }
+            // An earlier deadline has taken the place of this one.
+            guard let due = wakeAt, due <= now else { return }
+            // Whatever is planned meanwhile is among the deadlines below.
+            wakeAt = now
             graft(now: now, context: context, into: &outputs)
-            scheduleGraft(into: &outputs)
+            handOverAgain(now: now, context: context, into: &outputs)
+            sendBatches(now: now, context: context, into: &outputs)
+            if let due = lookAt, due <= now { lookAround(now: now, context: context, into: &outputs) }
+            wakeAt = nil
+            let deadlines = [missing.nextDeadline, handovers.nextDeadline, batches.deadline, lookAt]
+            if let next = deadlines.lazy.compactMap({ $0 }).min() { wake(at: next, into: &outputs) }
         }
     }
+
+    /// Sees to it that `Timer.graft` fires by then.
+    mutating func wake(at instant: Instant, into outputs: inout [Output]) {
+        guard wakeAt.map({ instant < $0 }) ?? true else { return }
+        wakeAt = instant
+        outputs.append(.schedule(.graft, at: instant))
+    }
+
+    /// True when chunks that start here take the regional trees.
+    func isRegional(among members: Int) -> Bool {
+        configuration.kind == .trees && configuration.shape == .regions && members > 2 * configuration.fanout
+    }
+
+    var isLearnt: Bool { configuration.kind == .trees && configuration.shape == .learnt }
 
     func checkInvariants() {
         cache.checkInvariants()
         missing.checkInvariants()
+        handovers.checkInvariants()
         precondition(announcing.isEmpty || announceAt != nil, "collected announcements have a timer")
-        precondition(missing.count == 0 || graftAt != nil, "missing chunks have a timer")
+        precondition(missing.count + handovers.count + batches.count == 0 || wakeAt != nil, "what is waited for has a timer")
     }
 
     // MARK: What is new
 
-    private mutating func commit(_ chunks: [Chunk], now: Instant, members: MemberTable, into outputs: inout [Output]) {
+    private mutating func commit(_ chunks: [Chunk], now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        let isRegional = isRegional(among: context.members.count)
+        if isRegional { refreshMap(context) }
+        let isPushed = !isRegional || map.strangers > 0
         var payloads: [Payload] = []
         payloads.reserveCapacity(chunks.count)
         for chunk in chunks {
-            let encoded = EncodedChunk(chunk)
-            remember(encoded, hops: 0, isPushed: true, now: now, into: &outputs)
-            payloads.append(Payload(bytes: encoded.bytes, hops: 0))
+            payloads.append(Payload(id: chunk.id, bytes: EncodedChunk(chunk).bytes, hops: 0))
+            remember(payloads[payloads.count - 1], isPushed: isPushed, now: now, into: &outputs)
         }
-        push(payloads, of: actor, members: members, into: &outputs)
-        for chunk in chunks { enqueueAnnouncement(of: chunk.id, toAll: false, now: now, members: members, into: &outputs) }
+        if isRegional { originate(payloads, now: now, context: context, into: &outputs) }
+        if isPushed { push(payloads, members: context.members, into: &outputs) }
+        for chunk in chunks where isPushed || needsAnnouncing(chunk.id, now: now) {
+            enqueueAnnouncement(of: chunk.id, to: isPushed ? .lazy : .neighbour, now: now, members: context.members, into: &outputs)
+        }
     }
 
     private mutating func receive(
         _ message: ByteReader, from sender: Address, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) {
         var reader = message
-        // What is to be pushed on, in runs of one origin: nearly always the whole message is one run.
-        var run: [Payload] = []
-        var runOrigin = actor
+        var pushing: [Payload] = []
         var served = 0
         do throws(MalformedInput) {
             while !reader.isAtEnd {
                 switch try BroadcastRecord.read(from: &reader) {
                 case .payload(let encoded, let hops, let isGraft):
+                    if isLearnt { learn(from: sender, isNew: !context.isKnown(encoded.id), members: context.members, into: &outputs) }
                     guard take(encoded, hops: hops, isGraft: isGraft, now: now, context: context, into: &outputs) else { continue }
-                    if encoded.id.actor != runOrigin {
-                        push(run, of: runOrigin, members: context.members, into: &outputs)
-                        run.removeAll()
-                        runOrigin = encoded.id.actor
-                    }
-                    run.append(Payload(bytes: encoded.bytes, hops: hops))
+                    pushing.append(Payload(id: encoded.id, bytes: encoded.bytes, hops: hops))
+                case .routed(let head, let chunks): try take(head, chunks, pushing: &pushing, now: now, context: context, into: &outputs)
+                case .receipt(let ticket, let member): received(receipt: ticket, from: member, now: now, context: context, into: &outputs)
                 case .announcement(let list): heard(list, now: now, context: context, into: &outputs)
                 case .graft(let list): served += serve(list, limit: limits.announcedChunks - served, into: &outputs)
+                case .prune(let peer): if isLearnt { learnt.prune(peer) }
                 case .question(let list): outputs.append(.asked(list))
                 case .confirmation(let list, let holder): outputs.append(.confirmed(list, by: holder))
                 case .errand(let list, let asked): outputs.append(.sent(list, to: asked))
@@ -139,69 +191,123 @@ public struct Broadcast: ~Copyable {
         } catch {
             outputs.append(.notify(.malformed(from: sender, reason: "a broadcast message: \(error)")))
         }
-        push(run, of: runOrigin, members: context.members, into: &outputs)
+        push(pushing, from: sender, members: context.members, into: &outputs)
     }
 
-    /// Takes one payload; returns true when it is to be pushed to the eager children.
+    /// Gives a chunk to the store unless it is known; returns whether it is.
+    private mutating func deliver(
+        _ encoded: EncodedChunk, hops: UInt64, isRepair: Bool, context: NodeContext, into outputs: inout [Output]
+    ) -> Bool {
+        missing.resolve(encoded.id)
+        let isKnown = context.isKnown(encoded.id)
+        outputs.append(isKnown ? .measure(.duplicate(encoded.id)) : .arrived(encoded.chunk, hops: hops, isGraft: isRepair))
+        return isKnown
+    }
+
+    /// Takes the chunks of a routed record, and its duty. Those that former builds depend on are added to `pushing`.
+    private mutating func take(
+        _ head: RoutedHead, _ chunks: ByteReader, pushing: inout [Payload], now: Instant, context: NodeContext,
+        into outputs: inout [Output]
+    ) throws(MalformedInput) {
+        var reader = chunks
+        var passing: [Payload] = []
+        if head.count > 0 { refreshMap(context) }
+        for _ in 0..<head.count {
+            let hops = try reader.readVarint()
+            let encoded = try EncodedChunk(from: &reader)
+            let isKnown = deliver(encoded, hops: hops, isRepair: head.route.isRepair, context: context, into: &outputs)
+            let isAnnounced = !isKnown && needsAnnouncing(encoded.id, now: now)
+            // Nobody will ask a leaf for what it has not announced.
+            guard head.route.duty != .none || isAnnounced || map.strangers > 0 else { continue }
+            let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
+            if head.route.duty != .none { passing.append(payload) }
+            guard cache[payload.id] == nil else { continue }
+            remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
+            if map.strangers > 0 {
+                pushing.append(payload)
+                enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
+            } else if isAnnounced {
+                enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
+            }
+        }
+        if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
+        guard let ticket = head.ticket else { return }
+        var writer = envelope.writer(capacity: 28)
+        writer.write(receipt: ticket.number, from: actor)
+        send(writer.bytes, to: ticket.address, into: &outputs)
+    }
+
+    /// Two trees with receipts leave nobody out while all know the same members and those answer. Otherwise names are a third way.
+    private func needsAnnouncing(_ id: ChunkID, now: Instant) -> Bool {
+        !hasSecondTree || !id.isComplete || now < unsettledUntil || handovers.isAnybodySilent(now: now)
+    }
+
+    /// Takes one payload that has no route; returns true when it is to be pushed on.
     private mutating func take(
         _ encoded: EncodedChunk, hops: UInt64, isGraft: Bool, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) -> Bool {
-        let id = encoded.id
-        missing.resolve(id)
-        let isKnown = context.isKnown(id)
-        let isPushed = cache[id]?.isPushed
-        if isKnown {
-            outputs.append(.measure(.duplicate(id)))
-        } else {
-            outputs.append(.arrived(encoded.chunk, hops: hops, isGraft: isGraft))
-        }
-        switch (isPushed, isGraft) {
+        let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
+        let isKnown = deliver(encoded, hops: hops, isRepair: isGraft, context: context, into: &outputs)
+        switch (cache[payload.id]?.isPushed, isGraft && !isLearnt) {
         case (nil, false):
             // In the trees others depend on us even if sync brought us the chunk first.
             guard !isKnown || configuration.kind == .trees else { return false }
-            remember(encoded, hops: hops, isPushed: true, now: now, into: &outputs)
-            enqueueAnnouncement(of: id, toAll: false, now: now, members: context.members, into: &outputs)
+            remember(payload, isPushed: true, now: now, into: &outputs)
+            enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
             return true
         case (nil, true):
             guard !isKnown else { return false }
             // Those below us miss it too and are asking for it themselves by now: telling them costs less than pushing.
-            remember(encoded, hops: hops, isPushed: false, now: now, into: &outputs)
-            enqueueAnnouncement(of: id, toAll: true, now: now, members: context.members, into: &outputs)
+            remember(payload, isPushed: false, now: now, into: &outputs)
+            var audience = Audience.children
+            if isRegional(among: context.members.count) {
+                refreshMap(context)
+                if map.strangers == 0 { audience = .neighbour }
+            }
+            enqueueAnnouncement(of: payload.id, to: audience, now: now, members: context.members, into: &outputs)
             return false
         case (false?, false):
-            cache.markPushed(id)
+            cache.markPushed(payload.id)
             return true
         case (true?, _), (false?, true):
             return false
         }
     }
 
-    private mutating func remember(_ encoded: EncodedChunk, hops: UInt64, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
+    private mutating func remember(_ payload: Payload, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
-        let evicted = cache.insert(encoded.id, bytes: encoded.bytes, hops: hops, isPushed: isPushed, now: now)
+        let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }
     }
 
-    // MARK: Pushing
+    // MARK: Pushing without routes
 
-    private mutating func push(_ payloads: [Payload], of origin: ActorID, members: MemberTable, into outputs: inout [Output]) {
+    private mutating func push(_ payloads: [Payload], from sender: Address? = nil, members: MemberTable, into outputs: inout [Output]) {
         // A node that has left is not among the members any more.
         guard !payloads.isEmpty, let own = members.memberIndex(of: actor) else { return }
-        switch configuration.kind {
-        case .trees:
-            let tree = DisseminationTree(members: members, own: own, origin: origin, fanout: configuration.fanout)
-            guard !tree.eagerPositions.isEmpty else { return }
-            // Every child gets the same bytes: one array, shared.
-            let messages = pack(payloads, as: .eager)
-            for position in tree.eagerPositions where !chaos.point(.pushSkipped) {
-                for message in messages { send(message, to: tree.eagerChild(position).address, into: &outputs) }
+        var rest = payloads[...]
+        // Nearly always all are of one origin.
+        while let origin = rest.first?.id.actor {
+            let run = rest.prefix { $0.id.actor == origin }
+            rest = rest.dropFirst(run.count)
+            if configuration.kind == .flood {
+                push(run, to: floodTargets(members: members, own: own, origin: origin).lazy.map { members[$0].address }, into: &outputs)
+            } else if isLearnt {
+                refreshPeers(members)
+                push(run, to: learnt.eager.filter { $0 != sender }, into: &outputs)
+            } else {
+                let tree = RingTree(members: members, own: own, origin: origin, fanout: configuration.fanout)
+                push(run, to: tree.eagerPositions.lazy.map { tree.eagerChild($0).address }, into: &outputs)
             }
-        case .flood:
-            let messages = pack(payloads, as: .eager)
-            guard !messages.isEmpty else { return }
-            for target in floodTargets(members: members, own: own, origin: origin) where !chaos.point(.pushSkipped) {
-                for message in messages { send(message, to: members[target].address, into: &outputs) }
-            }
+        }
+    }
+
+    private mutating func push(_ payloads: ArraySlice<Payload>, to targets: some Collection<Address>, into outputs: inout [Output]) {
+        guard !targets.isEmpty else { return }
+        // Every target gets the same bytes: one array, shared.
+        let messages = pack(payloads, as: .eager)
+        for target in targets where !chaos.point(.pushSkipped) {
+            for message in messages { send(message, to: target, into: &outputs) }
         }
     }
 
@@ -218,9 +324,24 @@ public struct Broadcast: ~Copyable {
         return targets
     }
 
-    private mutating func pack(_ payloads: [Payload], as kind: BroadcastRecord.Kind) -> [[UInt8]] {
+    private mutating func refreshPeers(_ members: MemberTable) {
+        if isMapStale { learnt.refresh(members, own: actor, wanted: (configuration.fanout + 1) / 2, random: &random) }
+        isMapStale = false
+    }
+
+    /// The learnt tree keeps the links over which chunks come first.
+    private mutating func learn(from sender: Address, isNew: Bool, members: MemberTable, into outputs: inout [Output]) {
+        refreshPeers(members)
+        if isNew { return learnt.graft(sender) }
+        learnt.prune(sender)
+        var writer = envelope.writer()
+        writer.write(pruneFrom: address)
+        send(writer.bytes, to: sender, into: &outputs)
+    }
+
+    mutating func pack(_ payloads: ArraySlice<Payload>, as kind: BroadcastRecord.Kind) -> [[UInt8]] {
         var messages: [[UInt8]] = []
-        var writer = envelope.writer(capacity: payloads.count == 1 ? payloads[0].bytes.count + 16 : 0)
+        var writer = envelope.writer(capacity: payloads.count == 1 ? payloads[payloads.startIndex].bytes.count + 16 : 0)
         for payload in payloads where payload.hops < configuration.hopLimit {
             let isFull = writer.count + payload.bytes.count > configuration.messageBytes
             if writer.count > Envelope.overhead, isFull || chaos.point(.messageSplit) {
@@ -233,109 +354,8 @@ public struct Broadcast: ~Copyable {
         return messages
     }
 
-    private func send(_ message: [UInt8], to address: Address, into outputs: inout [Output]) {
+    func send(_ message: [UInt8], to address: Address, into outputs: inout [Output]) {
         outputs.append(.sendMessage(to: address, bytes: message))
         outputs.append(.measure(.sent(.broadcast, bytes: message.count)))
-    }
-
-    // MARK: Announcing
-
-    private mutating func enqueueAnnouncement(
-        of id: ChunkID, toAll: Bool, now: Instant, members: MemberTable, into outputs: inout [Output]
-    ) {
-        guard configuration.kind == .trees, let own = members.memberIndex(of: actor) else { return }
-        let tree = DisseminationTree(members: members, own: own, origin: id.actor, fanout: configuration.fanout)
-        guard !tree.lazyPositions.isEmpty || (toAll && !tree.eagerPositions.isEmpty) else { return }
-        guard announcing.count < limits.cachedChunks else {
-            // More than can be served from the cache need not be offered.
-            outputs.append(.measure(.dropped(.announcedChunks)))
-            return
-        }
-        announcing.append((id, toAll))
-        if announceAt == nil { scheduleAnnouncement(now: now, into: &outputs) }
-    }
-
-    private mutating func scheduleAnnouncement(now: Instant, into outputs: inout [Output]) {
-        announceAt = now + configuration.announceInterval
-        outputs.append(.schedule(.announce, at: now + configuration.announceInterval))
-    }
-
-    private mutating func announce(members: MemberTable, into outputs: inout [Output]) {
-        var queued = announcing
-        announcing.removeAll(keepingCapacity: announcing.capacity <= 256)
-        guard let own = members.memberIndex(of: actor) else { return }
-        queued.sort { $0.id < $1.id }
-        var rest = queued[...]
-        while let origin = rest.first?.id.actor {
-            let run = rest.prefix { $0.id.actor == origin }
-            rest = rest.dropFirst(run.count)
-            let tree = DisseminationTree(members: members, own: own, origin: origin, fanout: configuration.fanout)
-            let lazy = tree.lazyPositions.map { tree.lazyChild($0).address }
-            let eager = tree.eagerPositions.map { tree.eagerChild($0).address }
-            announce(run.map(\.id), to: lazy, into: &outputs)
-            announce(run.filter(\.toAll).map(\.id), to: eager, into: &outputs)
-        }
-    }
-
-    private func announce(_ ids: [ChunkID], to targets: [Address], into outputs: inout [Output]) {
-        guard !targets.isEmpty else { return }
-        for list in lists(of: ids) {
-            var writer = envelope.writer(capacity: 32 + 8 * list.ids.count)
-            writer.write(.announcement, list)
-            for target in targets {
-                send(writer.bytes, to: target, into: &outputs)
-                outputs.append(.measure(.announced(chunks: list.ids.count)))
-            }
-        }
-    }
-
-    /// Cuts names of one actor into lists within the bound.
-    private func lists(of ids: [ChunkID]) -> [ChunkList] {
-        let step = max(1, limits.announcedChunks)
-        return stride(from: 0, to: ids.count, by: step).map { start in
-            ChunkList(sender: address, ids: ids[start..<min(start + step, ids.count)])
-        }
-    }
-
-    // MARK: Repairing
-
-    private mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        for id in list.ids where !context.isKnown(id) && cache[id] == nil {
-            let isFull = chaos.point(.missingFull) || !missing.announced(id, by: list.sender, now: now)
-            if isFull { outputs.append(.measure(.dropped(.missingChunks))) }
-        }
-        scheduleGraft(into: &outputs)
-    }
-
-    private mutating func scheduleGraft(into outputs: inout [Output]) {
-        guard let next = missing.nextDeadline, graftAt.map({ next < $0 }) ?? true else { return }
-        graftAt = next
-        outputs.append(.schedule(.graft, at: next))
-    }
-
-    private mutating func graft(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        let due = missing.due(now: now) { context.isKnown($0) }
-        if due.abandoned > 0 { outputs.append(.measure(.leftToSync(chunks: due.abandoned))) }
-        var rest = due.grafts.sorted { ($0.0, $0.1) < ($1.0, $1.1) }[...]
-        while let (announcer, first) = rest.first {
-            let run = rest.prefix { $0.0 == announcer && $0.1.actor == first.actor }
-            rest = rest.dropFirst(run.count)
-            for list in lists(of: run.map(\.1)) {
-                var writer = envelope.writer()
-                writer.write(.graft, list)
-                send(writer.bytes, to: announcer, into: &outputs)
-                outputs.append(.measure(.graftSent(chunks: list.ids.count)))
-            }
-        }
-    }
-
-    /// Answers a graft with what the cache has. Returns how many chunks were sent.
-    private mutating func serve(_ list: ChunkList, limit: Int, into outputs: inout [Output]) -> Int {
-        if chaos.point(.graftUnanswered) { return 0 }
-        // A peer that asks for more at once than any announcement holds does not get to make us send gigabytes.
-        if list.ids.count > max(0, limit) { outputs.append(.measure(.dropped(.announcedChunks))) }
-        let payloads = list.ids.prefix(max(0, limit)).compactMap { id in cache[id].map { Payload(bytes: $0.bytes, hops: $0.hops) } }
-        for message in pack(payloads, as: .grafted) { send(message, to: list.sender, into: &outputs) }
-        return payloads.count
     }
 }

@@ -15,6 +15,12 @@ enum BroadcastRecord {
         case confirmation = 6
         /// "Ask this member for me": it does not answer the sender.
         case errand = 7
+        /// Chunks down a regional tree, with what is to be done about them.
+        case routed = 8
+        /// "I have what you sent with this ticket."
+        case receipt = 9
+        /// "Announce to me what you have pushed so far."
+        case prune = 10
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)
@@ -23,6 +29,10 @@ enum BroadcastRecord {
     case question(VersionList)
     case confirmation(VersionList, by: ActorID)
     case errand(VersionList, to: ActorID)
+    /// The reader stands at the first of the chunks.
+    case routed(RoutedHead, chunks: ByteReader)
+    case receipt(ticket: UInt64, from: ActorID)
+    case prune(Address)
 
     /// The next record; nil for a kind of a later build, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
@@ -41,6 +51,13 @@ enum BroadcastRecord {
         case .errand:
             let asked = try record.readActor()
             return .errand(try VersionList(from: &record), to: asked)
+        case .routed:
+            let head = try RoutedHead(from: &record)
+            return .routed(head, chunks: record)
+        case .receipt:
+            let sender = try record.readActor()
+            return .receipt(ticket: try record.readVarint(), from: sender)
+        case .prune: return .prune(try record.readAddress())
         case nil: return nil
         }
     }
@@ -120,6 +137,28 @@ extension ByteWriter {
             record.writeVarint(UInt64(list.ids.count))
             for id in list.ids { record.writePiece(id) }
         }
+    }
+
+    /// `chunks` are hops and an encoded chunk, as often as the head says.
+    mutating func write(_ head: RoutedHead, chunks: [UInt8]) {
+        write(BroadcastRecord.Kind.routed.rawValue)
+        writeRecord { record in
+            head.write(to: &record)
+            record.write(contentsOf: chunks)
+        }
+    }
+
+    mutating func write(receipt ticket: UInt64, from sender: ActorID) {
+        write(BroadcastRecord.Kind.receipt.rawValue)
+        writeRecord { record in
+            record.write(sender)
+            record.writeVarint(ticket)
+        }
+    }
+
+    mutating func write(pruneFrom sender: Address) {
+        write(BroadcastRecord.Kind.prune.rawValue)
+        writeRecord { $0.write(sender) }
     }
 
     /// `chunk` is an encoded chunk.

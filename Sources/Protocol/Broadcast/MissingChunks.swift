@@ -41,7 +41,9 @@ struct MissingChunks: Sendable {
     }
 
     /// Returns false when the bound was reached and the announcement was dropped.
-    mutating func announced(_ id: ChunkID, by announcer: Address, now: Instant) -> Bool {
+    ///
+    /// - Parameter delay: a shorter wait than `graftDelay`. It does not end before those that began earlier.
+    mutating func announced(_ id: ChunkID, by announcer: Address, now: Instant, delay: Duration? = nil) -> Bool {
         if let known = entries[id] {
             if known.announcers.count < configuration.graftAttempts, !known.announcers.contains(announcer) {
                 entries[id]?.announcers.append(announcer)
@@ -50,7 +52,7 @@ struct MissingChunks: Sendable {
         }
         // Stale deadlines of chunks that came meanwhile take room too.
         guard entries.count < limit, waiting.count < 4 * limit else { return false }
-        let deadline = now + configuration.graftDelay
+        let deadline = now + min(delay ?? configuration.graftDelay, configuration.graftDelay)
         entries[id] = Entry(announcers: [announcer], deadline: deadline)
         waiting.append((deadline, id))
         return true

@@ -7,7 +7,7 @@ struct PayloadCache: Sendable {
         var bytes: ArraySlice<UInt8>
         /// Links that the chunk had travelled when it came; 0 for our own.
         var hops: UInt64
-        /// False for a chunk that came by graft and was only announced: a late eager copy is still pushed on, once.
+        /// False for a chunk that came by graft, or went down the regional trees alone: a late eager copy is still pushed on, once.
         var isPushed: Bool
         fileprivate var inserted: Instant
     }
@@ -28,6 +28,8 @@ struct PayloadCache: Sendable {
     var count: Int { entries.count }
     subscript(id: ChunkID) -> Entry? { entries[id] }
 
+    func payload(_ id: ChunkID) -> Payload? { entries[id].map { Payload(id: id, bytes: $0.bytes, hops: $0.hops) } }
+
     mutating func markPushed(_ id: ChunkID) { entries[id]?.isPushed = true }
 
     /// Returns how many chunks had to go before their time to make room.
@@ -44,6 +46,19 @@ struct PayloadCache: Sendable {
         order.append(id)
         bytes += slice.count
         return evicted
+    }
+
+    /// The newest chunks that came since some moment.
+    func names(since start: Instant, limit: Int) -> [ChunkID] {
+        order.suffix(max(0, limit)).filter { entries[$0].map { $0.inserted >= start } ?? false }
+    }
+
+    /// The chunks of one actor that were pushed since some moment, the oldest first.
+    func pushed(of actor: ActorID, since start: Instant) -> [Payload] {
+        order.compactMap { id in
+            guard id.actor == actor, let entry = entries[id], entry.isPushed, entry.inserted >= start else { return nil }
+            return Payload(id: id, bytes: entry.bytes, hops: entry.hops)
+        }
     }
 
     /// Lets the oldest chunk go; false when there is none.

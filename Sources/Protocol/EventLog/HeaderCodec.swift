@@ -42,6 +42,7 @@ extension ByteWriter {
 
     private mutating func write(_ broadcast: BroadcastConfiguration) {
         write(broadcast.kind.rawValue)
+        write(broadcast.shape.rawValue)
         for path in BroadcastConfiguration.durations { write(broadcast[keyPath: path]) }
         for path in BroadcastConfiguration.integers { writeInteger(broadcast[keyPath: path]) }
         writeVarint(broadcast.hopLimit)
@@ -126,6 +127,7 @@ extension ByteReader {
     private mutating func readBroadcast() throws(MalformedInput) -> BroadcastConfiguration {
         var broadcast = BroadcastConfiguration()
         broadcast.kind = try readCase("kind of broadcast")
+        broadcast.shape = try readCase("shape of trees")
         for path in BroadcastConfiguration.durations { broadcast[keyPath: path] = try readDurationSetting() }
         for path in BroadcastConfiguration.integers { broadcast[keyPath: path] = try readSetting() }
         broadcast.hopLimit = try readVarint()
@@ -192,7 +194,7 @@ extension BroadcastConfiguration {
     fileprivate static var durations: [WritableKeyPath<Self, Duration>] {
         [\.announceInterval, \.graftDelay, \.graftTimeout, \.cacheLifetime]
     }
-    fileprivate static var integers: [WritableKeyPath<Self, Int>] { [\.fanout, \.graftAttempts, \.messageBytes] }
+    fileprivate static var integers: [WritableKeyPath<Self, Int>] { [\.trees, \.fanout, \.graftAttempts, \.messageBytes] }
 }
 
 extension SyncConfiguration {

@@ -23,6 +23,8 @@ public struct MemberAttributes: Hashable, Sendable {
         public static let life = Key(rawValue: 4)
         /// `FormerIdentity`: an actor and two varints.
         public static let former = Key(rawValue: 5)
+        /// The hash of the region that a member has found to be its own, where nobody named one: a `u64`.
+        static let foundRegion = Key(rawValue: 6)
     }
 
     /// For each field, in ascending order of their numbers: a varint number, a varint length, the content.

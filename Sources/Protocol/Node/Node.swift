@@ -3,8 +3,8 @@
 /// Composes four machines and the queue before the store. An event is handled in this order, and in no other:
 ///
 /// 1. The event goes to the machine that it is for. What the store answered is taken into the ledger first.
-/// 2. Membership's outputs: sends, timers, notices. Digests that it heard and members that came up go to sync.
-/// 3. Broadcast's outputs: sends, timers. Chunks that arrived go to the queue before the store.
+/// 2. Membership's outputs: sends, timers, notices. Digests that it heard and members that came up go to sync; broadcast hears of changes.
+/// 3. Broadcast's outputs: sends, timers. Chunks that arrived go to the queue before the store; a region that was found, to membership.
 /// 4. Sync's outputs: the same, and reads.
 /// 5. Sync may ask on, now that the queue has been told of everything. Its outputs again.
 /// 6. The store is given the next batch, if its hands are free.
@@ -39,6 +39,8 @@ public struct Node: ~Copyable {
     public internal(set) var addressHolder: ActorID?
     /// Who sent something of another cluster last.
     public internal(set) var stranger: Address?
+    /// `Membership.revision` as broadcast was told it last.
+    private var membersRevision: UInt64 = 0
     /// For the points of the node itself.
     var chaos: Chaos
 
@@ -94,10 +96,8 @@ public struct Node: ~Copyable {
         case .sessionReceived(let id, let bytes): toSync(.sessionReceived(id, bytes: bytes), now)
         case .sessionFinished(let id): toSync(.sessionFinished(id), now)
         case .sessionLost(let id): toSync(.sessionLost(id), now)
-        case .peerLost:
-            // Nothing to do: lost messages are repaired by announcements and sync, sessions report their own loss, and whether
-            // the peer is alive is for probes to find out.
-            break
+        // Sessions report their own loss, and whether the peer is alive is for probes to find out.
+        case .peerLost(let peer): toBroadcast(.peerLost(peer), now)
         case .bootstrapResolved(let addresses): toMembership(.bootstrapResolved(addresses), now)
         case .deadlinePassed(.membership(let timer)): toMembership(.deadlinePassed(timer), now)
         case .deadlinePassed(.broadcast(let timer)): toBroadcast(.deadlinePassed(timer), now)
@@ -130,6 +130,10 @@ public struct Node: ~Copyable {
         routeMembership(now: now, into: &effects)
         tellMisplaced(into: &effects)
         routeBroadcast(now: now, into: &effects)
+        if !membershipOutputs.isEmpty {
+            routeMembership(now: now, into: &effects)
+            routeBroadcast(now: now, into: &effects)
+        }
         routeSync(into: &effects)
         if sync.isHolding {
             toSync(.intakeChanged, now)
@@ -165,9 +169,7 @@ public struct Node: ~Copyable {
     }
 
     private var context: NodeContext {
-        NodeContext(
-            members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits,
-            revision: membership.view.low ^ membership.attributesView.low)
+        NodeContext(members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits)
     }
 
     private mutating func receive(_ bytes: [UInt8], from sender: Address, isDatagram: Bool, now: Instant, into effects: inout Effects) {
@@ -230,6 +232,9 @@ public struct Node: ~Copyable {
             }
         }
         giveBack(&outputs, to: &membershipOutputs)
+        guard membersRevision != membership.revision else { return }
+        membersRevision = membership.revision
+        broadcast.membersChanged(now: now, members: membership.members.count, into: &broadcastOutputs)
     }
 
     private mutating func routeBroadcast(now: Instant, into effects: inout Effects) {
@@ -251,6 +256,9 @@ public struct Node: ~Copyable {
                 confirmations.confirmed(list, by: holder, asker: membership.members.member(list.actor), into: &effects)
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)
+            case .regionFound(let region):
+                membership.say(foundRegion: region, now: now, into: &membershipOutputs)
+                configuration.attributes = membership.identity.attributes
             case .schedule(let timer, let instant): effects.append(.schedule(.broadcast(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))

@@ -8,8 +8,6 @@ struct NodeContext {
     var intake: Intake
     /// By the index that an entry of `members` has for its attributes.
     var traits = [MemberTraits()]
-    /// Another number whenever members come, go, object or say something else of themselves.
-    var revision: UInt64 = 0
 
     /// Those of another member; none while its attributes are not known.
     func traits(at place: MemberTable.Place) -> MemberTraits { traits[Int(members[place].attributes)] }

@@ -43,6 +43,7 @@ extension Simulation {
                 limits: host.settings.limits, seed: seeds.next())
             configuration.cluster = 1
             configuration.attributes = MemberAttributes(region: scenario.topology.region(of: host.index)?.name)
+            if !host.settings.machine.knowsRegion { configuration.attributes = MemberAttributes() }
             if scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
             configuration.chaos = scenario.chaos.configuration
             store.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))

@@ -40,6 +40,8 @@ public struct NodeSettings: Hashable, Sendable {
         public var clockSkew: Duration = .zero
         /// How fast a wall clock may gain or lose, in millionths, either way. Each machine draws its own rate.
         public var clockDrift = 0
+        /// Its configuration says in which region it is. Otherwise the node has to find that out.
+        public var knowsRegion = true
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
         /// How long a datagram or a message takes besides its link, at both ends together: encryption, system calls, waiting for a
@@ -113,17 +115,27 @@ struct NodeKey: Sendable {
         duration("swim.join_retry_cap", \.membership.joinRetryCap),
     ]
 
+    private static let broadcastKinds: [(name: String, kind: BroadcastConfiguration.Kind, shape: BroadcastConfiguration.Shape)] = [
+        ("trees", .trees, .regions), ("ring", .trees, .ring), ("plumtree", .trees, .learnt), ("flood", .flood, .regions),
+    ]
+
     private static let broadcast: [NodeKey] = [
-        NodeKey(
-            name: "broadcast.kind", example: BroadcastConfiguration.Kind.allCases.map { "\"\($0)\"" }.joined(separator: " or ")
-        ) { value, settings in
-            guard case .string(let text) = value, let kind = BroadcastConfiguration.Kind.allCases.first(where: { "\($0)" == text })
-            else { return false }
-            settings.broadcast.kind = kind
+        NodeKey(name: "broadcast.kind", example: broadcastKinds.map { "\"\($0.name)\"" }.joined(separator: " or ")) { value, settings in
+            guard case .string(let text) = value, let named = broadcastKinds.first(where: { $0.name == text }) else { return false }
+            (settings.broadcast.kind, settings.broadcast.shape) = (named.kind, named.shape)
+            return true
+        } text: { settings in
+            let named = broadcastKinds.first { $0.kind == settings.broadcast.kind && $0.shape == settings.broadcast.shape }
+            return "\"\(named?.name ?? "flood")\""
+        },
+        NodeKey(name: "broadcast.knows_region", example: "true or false") { value, settings in
+            guard case .boolean(let knows) = value else { return false }
+            settings.machine.knowsRegion = knows
             return true
         } text: {
-            "\"\($0.broadcast.kind)\""
+            "\($0.machine.knowsRegion)"
         },
+        integer("broadcast.trees", \.broadcast.trees, 1...2),
         integer("broadcast.fanout", \.broadcast.fanout, 1...1_000),
         duration("broadcast.announce_interval", \.broadcast.announceInterval),
         duration("broadcast.graft_delay", \.broadcast.graftDelay),

@@ -98,6 +98,11 @@ import Testing
         news.write(to: &claim)
         var eager = broadcast.writer()
         eager.write(.eager, hops: 1, chunk: chunk.bytes[...])
+        var routed = broadcast.writer()
+        let ticket = Ticket(address: Address(ipv4: 0x0A00_0009, port: 4_001), number: 300)
+        routed.write(RoutedHead(route: Route(tree: .second, duty: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
+        var receipt = broadcast.writer()
+        receipt.write(receipt: 300, from: Sample.actor(2))
         let versions = VersionList(address: Address(ipv4: 0x0A00_0009, port: 4_001), actor: actor, versions: [5, 300])
         var question = broadcast.writer()
         question.write(.question, versions)
@@ -114,6 +119,8 @@ import Testing
             "membership-ping": ping.encoded,
             "membership-news": claim.bytes,
             "broadcast-eager": eager.bytes,
+            "broadcast-routed": routed.bytes,
+            "broadcast-receipt": receipt.bytes,
             "broadcast-announcement": list(.announcement, [piece.id, Sample.id(1, 6)]),
             "broadcast-graft": list(.graft, [Sample.id(1, 6)]),
             "broadcast-question": question.bytes,

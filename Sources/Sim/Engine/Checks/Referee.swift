@@ -214,7 +214,9 @@ package final class Referee {
             return metrics.detected(index, at: now, watching: max(observer.upSince, observer.lastHindered))
         }
         // Of an earlier process, or of whoever wrote there before the disk was wiped: that one is down indeed.
-        guard record.generation == target.generation, record.actor == target.identity else { return }
+        guard record.actor == target.identity, record.generation == target.generation || record.generation == generation(of: target) else {
+            return
+        }
         for (check, grace) in checks.declaredDownGraces {
             let start = now - grace
             guard !target.isHindered, !observer.isHindered, target.lastHindered <= start, observer.lastHindered <= start,

@@ -5,9 +5,9 @@ import Testing
 
 @testable import PatinaProtocol
 
-@Suite struct DisseminationTreeTests {
-    private func tree(_ members: MemberTable, _ own: Int, origin: ActorID, fanout: Int) -> DisseminationTree {
-        DisseminationTree(members: members, own: own, origin: origin, fanout: fanout)
+@Suite struct RingTreeTests {
+    private func tree(_ members: MemberTable, _ own: Int, origin: ActorID, fanout: Int) -> RingTree {
+        RingTree(members: members, own: own, origin: origin, fanout: fanout)
     }
 
     /// How often each member is somebody's child, in one of the trees, and the most hops to it.

@@ -15,7 +15,7 @@
 ///
 /// Source: two trees with lazy repair follow Plumtree (Leitao et al., 2007); computing them from full membership instead
 /// of learning them is our deviation, because every node is a source and one learnt tree serves one source well.
-struct DisseminationTree: Sendable {
+struct RingTree: Sendable {
     private let members: MemberTable
     private let fanout: Int
     /// Index in `members` of ring position 1.

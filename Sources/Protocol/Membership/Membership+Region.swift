@@ -1,0 +1,17 @@
+extension Membership {
+    /// Tells the cluster which region this node has found to be its own. Attributes never change within a generation, so it takes a new one.
+    mutating func say(foundRegion region: UInt64, now: Instant, into outputs: inout [Output]) {
+        guard phase == .running, identity.record.generation < MemberClaim.counterLimit else { return }
+        var content = ByteWriter()
+        content.write(region)
+        attributesView -= Membership.attributesElement(identity.record, identity.attributes)
+        identity.attributes = identity.attributes.with(.foundRegion, content.bytes)
+        attributesView += Membership.attributesElement(identity.record, identity.attributes)
+        changeIdentity(generation: identity.record.generation + 1, incarnation: 0)
+        unseen.note(MemberTable.own, isUrgent: false, now: now)
+        spread(MemberTable.own, now: now, into: &outputs)
+    }
+
+    /// Another number whenever members come, go, object or say something else of themselves.
+    var revision: UInt64 { view.low ^ attributesView.low }
+}

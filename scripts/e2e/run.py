@@ -2,7 +2,7 @@
 """Runs the end-to-end tests against a patina executable: python3 scripts/e2e/run.py --patina PATH [NAME ...]
 
 Every test is a function `test_...` of a module beside this file. It gets a Workspace, has a bound in seconds, and leaves nothing
-behind. With `--jobs 2` two run at a time, but for those whose tests take times: beside them only simulations go on, with the lowest
+behind. With `--jobs 2` two run at a time, but for those whose tests take times. Simulations go on beside them all, with the lowest
 priority, and nothing beside live scenarios. The last line is `N passed, N failed`; the exit code is 1 when one failed.
 """
 
@@ -120,10 +120,10 @@ def results(arguments, names):
             return [name for name in names if name.split(".")[0] in modules]
 
         fork, apart = multiprocessing.get_context("fork"), of(TIMED | CALCULATING | ALONE)
-        with fork.Pool(arguments.jobs) as pool:
-            yield from pool.imap_unordered(run, [name for name in names if name not in apart])
-        with fork.Pool(1, os.nice, (19,)) as pool:
-            calculated = pool.imap(run, of(CALCULATING))
+        with fork.Pool(1, os.nice, (19,)) as background:
+            calculated = background.imap(run, of(CALCULATING))
+            with fork.Pool(arguments.jobs) as pool:
+                yield from pool.imap_unordered(run, [name for name in names if name not in apart])
             yield from map(run, of(TIMED))
             yield from calculated
         names = of(ALONE)

@@ -156,7 +156,7 @@ def test_mutants(workspace):
     check("none-such" in done.stderr, f"an unknown mutant: {done.stderr}")
 
 
-test_mutants.seconds = 900
+test_mutants.seconds = 1500
 
 
 def test_negative_scenarios(workspace):

@@ -30,9 +30,9 @@ struct Batches: Sendable {
         return true
     }
 
-    /// Everything that waits, when its time has come or nothing more fits.
-    mutating func take(now: Instant) -> [(route: Route, payloads: [Payload])] {
-        guard count > 0, now >= windowEnd || count == Self.waitingLimit else { return [] }
+    /// Everything that waits, when its time has come, nothing more fits, or there is no time to lose.
+    mutating func take(now: Instant, isUrgent: Bool) -> [(route: Route, payloads: [Payload])] {
+        guard count > 0, isUrgent || now >= windowEnd || count == Self.waitingLimit else { return [] }
         defer { (waiting, count) = ([], 0) }
         return waiting
     }

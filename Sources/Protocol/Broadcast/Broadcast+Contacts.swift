@@ -48,10 +48,11 @@ extension Broadcast {
     /// No new region is named beyond so many: a node joins the nearest.
     private static let foundedLimit = 64
     /// In a cluster of up to so many members nobody looks for its region.
-    private static let searchingMembers = 16
+    static let searchingMembers = 16
 
     mutating func membersChanged(now: Instant, members: Int, into outputs: inout [Output]) {
-        isMapStale = true
+        // Nothing changes for a node that has left, but that it joins again.
+        (isMapStale, hasLeft) = (true, false)
         unsettledUntil = now + Self.unsettledTime
         guard configuration.kind == .trees, configuration.shape == .regions, home != 0 || isRegional(among: members) else { return }
         // A look costs as much as there are members, and so many come one after the other while a cluster forms.
@@ -73,8 +74,7 @@ extension Broadcast {
     mutating func lookAround(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         (lookAt, lastLook) = (nil, now)
         let members = context.members
-        // A node that has left is not among the members any more.
-        guard members.memberIndex(of: actor) != nil else { return }
+        guard !hasLeft else { return }
         refreshMap(context)
         let isRegional = isRegional(among: members.count)
         var wanted: [MemberTable.Place] = []
@@ -118,7 +118,7 @@ extension Broadcast {
 
     // MARK: Where nobody says it
 
-    private func isSearching(among members: MemberTable) -> Bool { home == 0 && members.count > Self.searchingMembers }
+    private func isSearching(among members: MemberTable) -> Bool { home == 0 && !hasLeft && members.count > Self.searchingMembers }
 
     /// Names a new region when all that there are lie far away, and it is this node's turn.
     private mutating func foundRegion(now: Instant, context: NodeContext, into outputs: inout [Output]) {

@@ -9,6 +9,7 @@ extension Broadcast {
         var chunks: [ChunkID] = []
         /// Hops and encoding of each.
         var body = ByteWriter()
+        var isBulky = false
     }
 
     /// What each byte adds to the wait for a receipt: a link is taken to carry 1 Mbit/s at least.
@@ -16,22 +17,24 @@ extension Broadcast {
 
     /// Sends chunks of this node's own on their way.
     mutating func originate(_ payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        // A version of several chunks goes down the second tree alone: what is written next is not behind it on the links of the first.
-        let isBulky = payloads.first?.id.isComplete == false
+        // What is bulky goes down the second tree alone: what is written next is not behind it on the links of the first.
+        let isBulky = payloads.first?.isBulky == true
         take(Route(tree: isBulky ? .second : .first, duty: .world), for: payloads, now: now, context: context, into: &outputs)
     }
 
     /// Does what a route says, now or with the next batch.
     mutating func take(_ route: Route, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // What came together has waited already.
-        if payloads.count == 1, payloads[0].id.isComplete, !route.isRepair, batches.hold(payloads[0], for: route, now: now) {
+        if payloads.count == 1, !payloads[0].isBulky, batches.hold(payloads[0], for: route, now: now) {
             return sendBatches(now: now, context: context, into: &outputs)
         }
         carryOut(route, for: payloads, now: now, context: context, into: &outputs)
     }
 
     mutating func sendBatches(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        for (route, payloads) in batches.take(now: now) { carryOut(route, for: payloads, now: now, context: context, into: &outputs) }
+        for (route, payloads) in batches.take(now: now, isUrgent: hasLeft) {
+            carryOut(route, for: payloads, now: now, context: context, into: &outputs)
+        }
         if let deadline = batches.deadline { wake(at: deadline, into: &outputs) }
     }
 
@@ -66,6 +69,7 @@ extension Broadcast {
         for payload in payloads where payload.hops < configuration.hopLimit {
             let isFull = parcels.last.map { $0.body.count + payload.bytes.count > configuration.messageBytes } ?? true
             if isFull || chaos.point(.messageSplit) { parcels.append(Parcel(body: ByteWriter(capacity: payload.bytes.count + 1))) }
+            if payload.isBulky { parcels[parcels.count - 1].isBulky = true }
             parcels[parcels.count - 1].chunks.append(payload.id)
             parcels[parcels.count - 1].body.writeVarint(payload.hops + 1)
             parcels[parcels.count - 1].body.write(contentsOf: payload.bytes)
@@ -131,10 +135,11 @@ extension Broadcast {
         let region = context.traits(at: place).region
         let isCold = region == home || !contacts.isWarm(member)
         let usual = handovers.patience(with: region, isCold: isCold) ?? configuration.graftTimeout * 2
-        let patience = usual + Self.timePerByte * parcel.body.count
+        // When several in a row are late, all may be busy.
+        let patience = usual * (1 << min(tried.count, 4)) + Self.timePerByte * parcel.body.count
         let handover = Handovers.Handover(
             ticket: handovers.ticket(now: now), member: member.actor, route: route, chunks: parcel.chunks, tried: tried,
-            mayDetour: mayDetour, patience: patience, deadline: now + patience)
+            mayDetour: mayDetour, isBulky: parcel.isBulky, patience: patience, deadline: now + patience)
         if handovers.add(handover) {
             wake(at: handover.deadline, into: &outputs)
         } else {

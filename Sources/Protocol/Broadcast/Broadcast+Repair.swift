@@ -85,12 +85,17 @@ extension Broadcast {
 
     /// How long ago something may have been sent that is lost with a connection.
     private static let inFlight = Duration.seconds(1)
+    /// Lost connections of one second that are answered. More are lost when this node closes them all.
+    private static let lossesLimit = 16
 
     /// A member that was started again knows nothing of the old connection, and the first message shows that. A leaf of the regional
     /// trees gives no receipt, so it is told what there was.
     mutating func peerLost(_ peer: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        guard !hasLeft else { return }
         if let member = contacts.lost(peer) { greet(member, now: now, into: &outputs) }
-        guard isRegional(among: context.members.count) else { return }
+        if now >= losses.until { losses = (0, now + .seconds(1)) }
+        guard isRegional(among: context.members.count), losses.count < Self.lossesLimit else { return }
+        losses.count += 1
         let ids = cache.names(since: now - Self.inFlight, limit: limits.announcedChunks)
         if !ids.isEmpty, context.members.contains(where: { $0.address == peer }) { announce(ids.sorted(), to: [peer], into: &outputs) }
     }

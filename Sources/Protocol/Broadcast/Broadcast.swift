@@ -22,6 +22,8 @@ public struct Broadcast: ~Copyable {
         /// The body of a broadcast message.
         case received(ByteReader, from: Address)
         case peerLost(Address)
+        /// The process may end before any timer fires.
+        case leaving
         case deadlinePassed(Timer)
     }
 
@@ -81,6 +83,9 @@ public struct Broadcast: ~Copyable {
     var lookAt: Instant?
     var lastLook = Instant(nanoseconds: .min / 2)
     var hasBeenRegional = false
+    var hasLeft = false
+    /// Lost connections that were answered with an announcement, in the second that ends then.
+    var losses = (count: 0, until: Instant.zero)
     /// Since when it is this node's turn to name a region.
     var foundingSince: Instant?
     var learnt = LearntTree()
@@ -104,6 +109,9 @@ public struct Broadcast: ~Copyable {
         case .committed(let chunks): commit(chunks, now: now, context: context, into: &outputs)
         case .received(let reader, let sender): receive(reader, from: sender, now: now, context: context, into: &outputs)
         case .peerLost(let peer): peerLost(peer, now: now, context: context, into: &outputs)
+        case .leaving:
+            hasLeft = true
+            sendBatches(now: now, context: context, into: &outputs)
         case .deadlinePassed(.announce):
             announceAt = nil
             if chaos.point(.announcementLate) { return scheduleAnnouncement(now: now, into: &outputs) }
@@ -159,8 +167,8 @@ public struct Broadcast: ~Copyable {
         }
         if isRegional { originate(payloads, now: now, context: context, into: &outputs) }
         if isPushed { push(payloads, members: context.members, into: &outputs) }
-        for chunk in chunks where isPushed || needsAnnouncing(chunk.id, now: now) {
-            enqueueAnnouncement(of: chunk.id, to: isPushed ? .lazy : .neighbour, now: now, members: context.members, into: &outputs)
+        for payload in payloads where isPushed || needsAnnouncing(payload, now: now) {
+            enqueueAnnouncement(of: payload.id, to: isPushed ? .lazy : .neighbour, now: now, members: context.members, into: &outputs)
         }
     }
 
@@ -216,19 +224,20 @@ public struct Broadcast: ~Copyable {
             let hops = try reader.readVarint()
             let encoded = try EncodedChunk(from: &reader)
             let isKnown = deliver(encoded, hops: hops, isRepair: head.route.isRepair, context: context, into: &outputs)
-            let isAnnounced = !isKnown && needsAnnouncing(encoded.id, now: now)
+            let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
+            let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
             // Nobody will ask a leaf for what it has not announced.
             guard head.route.duty != .none || isAnnounced || map.strangers > 0 else { continue }
-            let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
-            if head.route.duty != .none { passing.append(payload) }
-            guard cache[payload.id] == nil else { continue }
-            remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
-            if map.strangers > 0 {
-                pushing.append(payload)
-                enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
-            } else if isAnnounced {
-                enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
+            if cache[payload.id] == nil {
+                remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
+                if map.strangers > 0 {
+                    pushing.append(payload)
+                    enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
+                } else if isAnnounced {
+                    enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
+                }
             }
+            if head.route.duty != .none, cache.markDone(payload.id, head.route) { passing.append(payload) }
         }
         if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
         guard let ticket = head.ticket else { return }
@@ -238,8 +247,8 @@ public struct Broadcast: ~Copyable {
     }
 
     /// Two trees with receipts leave nobody out while all know the same members and those answer. Otherwise names are a third way.
-    private func needsAnnouncing(_ id: ChunkID, now: Instant) -> Bool {
-        !hasSecondTree || !id.isComplete || now < unsettledUntil || handovers.isAnybodySilent(now: now)
+    private func needsAnnouncing(_ payload: Payload, now: Instant) -> Bool {
+        !hasSecondTree || payload.isBulky || now < unsettledUntil || handovers.isAnybodySilent(now: now)
     }
 
     /// Takes one payload that has no route; returns true when it is to be pushed on.

@@ -9,6 +9,7 @@ struct Handovers: Sendable {
         let tried: [ActorID]
         /// Whether another region may be reached by way of a neighbour, when its gateways do not answer.
         let mayDetour: Bool
+        let isBulky: Bool
         /// How long it may take behind another one to the same member.
         let patience: Duration
         var deadline: Instant
@@ -59,7 +60,7 @@ struct Handovers: Sendable {
         let index = open.partitioningIndex { $0.ticket >= ticket }
         if index < open.count, open[index].ticket == ticket, open[index].member == member {
             // The next piece of a long transfer could not start before this one was through.
-            if open.remove(at: index).chunks.first?.isComplete == false {
+            if open.remove(at: index).isBulky {
                 for later in index..<open.count where open[later].member == member {
                     open[later].deadline = max(open[later].deadline, now + open[later].patience)
                 }

@@ -10,6 +10,8 @@ struct PayloadCache: Sendable {
         /// False for a chunk that came by graft, or went down the regional trees alone: a late eager copy is still pushed on, once.
         var isPushed: Bool
         fileprivate var inserted: Instant
+        /// `Route.mark` of the last duty in each tree.
+        fileprivate var duties = SIMD2<UInt64>.zero
     }
 
     private let chunkLimit: Int
@@ -29,6 +31,14 @@ struct PayloadCache: Sendable {
     subscript(id: ChunkID) -> Entry? { entries[id] }
 
     func payload(_ id: ChunkID) -> Payload? { entries[id].map { Payload(id: id, bytes: $0.bytes, hops: $0.hops) } }
+
+    /// False when that duty was the last one for the chunk in its tree: whoever hands it over again has missed the receipt.
+    mutating func markDone(_ id: ChunkID, _ route: Route) -> Bool {
+        guard let index = entries.index(forKey: id) else { return true }
+        let (tree, mark) = (Int(route.tree.rawValue), route.mark)
+        defer { entries.values[index].duties[tree] = mark }
+        return entries.values[index].duties[tree] != mark
+    }
 
     mutating func markPushed(_ id: ChunkID) { entries[id]?.isPushed = true }
 

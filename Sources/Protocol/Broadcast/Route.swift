@@ -33,6 +33,19 @@ struct Route: Hashable, Sendable {
     /// Somebody before did not answer, and this is the way around it.
     var isRepair = false
 
+    /// Tells this duty from others; never 0.
+    var mark: UInt64 {
+        var hasher = Fingerprint.Hasher()
+        switch duty {
+        case .none, .world: hasher.combine(duty == .world ? 1 : 0 as UInt64)
+        case .region(let name): for word in [2, name] { hasher.combine(word) }
+        case .span(let span):
+            hasher.combine(span.start)
+            hasher.combine(span.end ?? ActorID(high: .max, low: .max))
+        }
+        return hasher.finish().low | 1
+    }
+
     func with(_ duty: Duty) -> Route { Route(tree: tree, duty: duty, isRepair: isRepair) }
 }
 
@@ -49,6 +62,9 @@ struct Payload: Sendable {
     var bytes: ArraySlice<UInt8>
     /// Links travelled so far.
     var hops: UInt64
+
+    /// One of several chunks of a version, or a single large value.
+    var isBulky: Bool { !id.isComplete || bytes.count > 32 * 1_024 }
 }
 
 /// The beginning of a routed record; `count` times hops and a chunk follow.

@@ -28,8 +28,8 @@ struct MemberList: Sendable {
     /// The next upkeep tries again.
     mutating func failed() { isSaving = false }
 
-    /// Up to `limit` members to persist, in ascending order of actor: all of a small cluster, else those whose hash together with the
-    /// node's own is least. So every node keeps others, and a change of the members rarely changes the list.
+    /// Up to `limit` members to persist, in ascending order of actor: all of a small cluster, else the node and those whose hash
+    /// together with its own is least. So every node keeps others, and a change of the members rarely changes the list.
     ///
     /// Those that are down are among them: they may be the other half of a cluster that was cut in two. Without them, who starts before
     /// the cut has healed would never find that half. Of a large cluster they have a share of the list.
@@ -46,7 +46,7 @@ struct MemberList: Sendable {
         var best: [(score: UInt64, record: MemberRecord)] = []
         best.reserveCapacity(limit + 1)
         for record in members {
-            let score = mixed(mixed(record.actor.high ^ own.low) ^ record.actor.low)
+            let score = record.actor == own ? 0 : mixed(mixed(record.actor.high ^ own.low) ^ record.actor.low)
             if best.count == limit, best.last.map({ $0.score <= score }) ?? true { continue }
             best.insert((score, record), at: best.partitioningIndex { $0.score > score })
             if best.count > limit { best.removeLast() }

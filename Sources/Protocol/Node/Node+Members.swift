@@ -39,7 +39,7 @@ extension Node {
         saveMembers(into: &effects)
     }
 
-    private mutating func saveMembers(into effects: inout Effects) {
+    mutating func saveMembers(into effects: inout Effects) {
         let sample = MemberList.sample(
             of: membership.members, absent: membership.absent, by: configuration.actor, limit: configuration.limits.savedMembers)
         guard let list = memberList.next(sample) else { return }

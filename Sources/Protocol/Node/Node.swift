@@ -55,6 +55,10 @@ public struct Node: ~Copyable {
     public init(configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]) {
         var configuration = configuration
         configuration.attributes = configuration.attributes.with(features: .core)
+        if members.count > Broadcast.searchingMembers, let own = members.first(where: { $0.actor == configuration.actor }) {
+            // The last process may have found its region, and with that taken a generation of which the store knows by this list alone.
+            configuration.generation = max(configuration.generation, min(own.generation, MemberClaim.counterLimit - 1) + 1)
+        }
         self.configuration = configuration
         self.ledger = ledger
         let random = Random(seed: configuration.seed)
@@ -107,7 +111,11 @@ public struct Node: ~Copyable {
         case .transactionCommitted(let chunks): committed(chunks, now: now)
         case .stored(let token, let result): stored(token, result, now: now, into: &effects)
         case .storeChanged(let changes): storeChanged(changes, now: now, into: &effects)
-        case .commanded(.leave): toMembership(.leaveRequested, now)
+        case .commanded(.leave):
+            // What waits for a batch goes before the farewell, after which the engine may close.
+            toBroadcast(.leaving, now)
+            routeBroadcast(now: now, into: &effects)
+            toMembership(.leaveRequested, now)
         case .commanded(.rejoin): toMembership(.rejoinRequested, now)
         case .commanded(.confirm(let request)):
             confirmations.begin(request, among: membership.all, unheard: membership.unheard, now: now, into: &effects)
@@ -259,6 +267,7 @@ public struct Node: ~Copyable {
             case .regionFound(let region):
                 membership.say(foundRegion: region, now: now, into: &membershipOutputs)
                 configuration.attributes = membership.identity.attributes
+                saveMembers(into: &effects)
             case .schedule(let timer, let instant): effects.append(.schedule(.broadcast(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))

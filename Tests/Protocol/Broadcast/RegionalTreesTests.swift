@@ -120,6 +120,37 @@ import Testing
         #expect(net.hosts.dropFirst().allSatisfy { $0.arrivals.count == 101 })
     }
 
+    @Test("regional trees: a node that leaves keeps nothing back for a batch")
+    func leaving() {
+        let net = RegionalNet(30, regions: 3)
+        for version in UInt64(1)...9 { net.handle(.committed([Sample.chunk(0, version)]), at: 0) }
+        #expect(net.hosts[0].machine.batches.count == 5)
+        net.handle(.leaving, at: 0)
+        net.handle(.committed([Sample.chunk(0, 10)]), at: 0)
+        #expect(net.hosts[0].machine.batches.count == 0)
+    }
+
+    @Test("regional trees: a duty that comes again gets a receipt, and is not done again")
+    func repeated() throws {
+        let net = RegionalNet(30, regions: 3)
+        net.write(at: 0)
+        let duty = try #require(net.sent.first { $0.head?.route.duty == .world })
+        let before = net.sent.count
+        net.handle(.received(ByteReader(duty.bytes.dropFirst(Envelope.overhead)), from: Sample.address(0)), at: duty.to)
+        net.run()
+        #expect(net.sent[before...].map(\.to) == [0])
+    }
+
+    @Test("regional trees: a node does not start with the generation that its last process took for a found region")
+    func generation() {
+        var saved = Sample.members(20)
+        saved[0].generation = 2
+        var configuration = Sample.configuration(0)
+        configuration.generation = 2
+        #expect(Node(configuration: configuration, ledger: VersionLedger(), members: saved).aliveMembers.map(\.generation) == [3])
+        #expect(MemberList.sample(of: Sample.table(500), by: Sample.actor(0), limit: 4).contains(Sample.record(0)))
+    }
+
     @Test("regional trees: a version of several chunks goes once to each, and leaves the links of the first tree free")
     func bulky() {
         let net = RegionalNet(30, regions: 3)

@@ -37,6 +37,20 @@ final class OverwrittenFileTests {
         for row in rows { try store.run("INSERT INTO i VALUES (\(row), hex(randomblob(1500)))") }
     }
 
+    @Test("the log's index: tells which frames hold a page as the log does, in its first region and behind it")
+    func framesOfPages() throws {
+        let store = try makeStore()
+        defer { store.close() }
+        for row in 1...18 { try store.run("INSERT INTO i VALUES (\(row), zeroblob(1000000))") }
+        let (index, log) = (try #require(LogIndex(store.connection)), try #require(store.connection.logFile))
+        let pages = (0..<index.frames).compactMap { LogHeader.readPage(log, ofFrame: Int64($0), pageBytes: index.pageBytes) }
+        try #require(pages.count > 4_200)
+        let wanted = [1, pages[4_061], pages[4_062], pages[pages.count - 1]]
+        let found = index.frames(in: 5..<index.frames, holding: wanted)
+        #expect(found.map { Int($0.frame) } == pages.indices.filter { $0 >= 5 && wanted.contains(pages[$0]) })
+        #expect(found.allSatisfy { pages[Int($0.frame)] == $0.page })
+    }
+
     /// As `cp` does it: the file stays, its content goes.
     private func overwrite(with content: Data) throws {
         let file = try FileHandle(forWritingTo: URL(filePath: path()))

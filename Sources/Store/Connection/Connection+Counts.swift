@@ -5,7 +5,7 @@ extension Connection {
     /// Changes whenever the database does, by whomever; valid within a transaction and right after one.
     var pagerVersion: UInt32 {
         var version: UInt32 = 0
-        sqlite3_file_control(handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
+        sqlite3_file_control(handle, nil, SQLITE_FCNTL_DATA_VERSION, &version)
         return version
     }
 

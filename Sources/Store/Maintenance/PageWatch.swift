@@ -114,7 +114,7 @@ final class PageWatch: Sendable {
                 let isForeign =
                     isUntouched
                     ? now.bytes < note.bytes || note.pages.contains { file.content(of: $0.number) != $0.content }
-                    : hasForeignPage(note, file, log, frames: (note.moved <= now.moved ? min(note.moved, frames) : 0)..<frames)
+                    : hasForeignPage(note, file, log, index, frames: (note.moved <= now.moved ? min(note.moved, frames) : 0)..<frames)
                 // The writer of another process may have begun the log anew meanwhile.
                 if isForeign, index.position.salts == salts { state.isOverwritten = true }
                 if isUntouched || isForeign { return }
@@ -130,7 +130,7 @@ final class PageWatch: Sendable {
 
     /// True when a page is neither as it was nor as one of the frames has it.
     private static func hasForeignPage(
-        _ note: Note, _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>, frames: Range<UInt32>
+        _ note: Note, _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>, _ index: LogIndex, frames: Range<UInt32>
     ) -> Bool {
         var changed: [UInt32: Fingerprint] = [:]
         let hole = file.hole
@@ -144,13 +144,17 @@ final class PageWatch: Sendable {
             }
             changed[page.number] = present
         }
-        // The newest frame of a page is the one that was moved, mostly.
-        for frame in frames.reversed() where !changed.isEmpty {
+        func explain(by frame: UInt32) {
             guard let number = LogHeader.readPage(log, ofFrame: Int64(frame), pageBytes: file.pageBytes), let present = changed[number],
                 let moved = LogHeader.readContent(log, ofFrame: Int64(frame), pageBytes: file.pageBytes)
-            else { continue }
+            else { return }
             if PageWitness.fingerprint(moved) == present { changed[number] = nil }
         }
+        // The newest frame of a page is the one that was moved, mostly. Each look at the log is a system call, so its index is asked
+        // where to look; only what that does not explain has all frames read.
+        let hints = index.frames(in: frames, holding: note.pages.map(\.number).filter { changed[$0] != nil })
+        for hint in hints.reversed() where changed[hint.page] != nil { explain(by: hint.frame) }
+        for frame in frames.reversed() where !changed.isEmpty { explain(by: frame) }
         return !changed.isEmpty
     }
 
@@ -184,9 +188,11 @@ private struct DatabaseFile {
 
     /// Nil when the file does not have all of the page.
     func content(of page: UInt32) -> Fingerprint? {
-        var bytes = [UInt8](repeating: 0, count: Int(pageBytes))
-        let count = bytes.withUnsafeMutableBytes { pread(descriptor, $0.baseAddress, $0.count, off_t(Int64(page) - 1) * off_t(pageBytes)) }
-        return count == bytes.count ? PageWitness.fingerprint(bytes) : nil
+        withUnsafeTemporaryAllocation(byteCount: Int(pageBytes), alignment: 8) { memory in
+            let bytes = UnsafeRawBufferPointer(rebasing: memory[..<Int(pageBytes)])
+            let count = pread(descriptor, memory.baseAddress, bytes.count, off_t(Int64(page) - 1) * off_t(pageBytes))
+            return count == bytes.count ? PageWitness.fingerprint(bytes: bytes) : nil
+        }
     }
 }
 

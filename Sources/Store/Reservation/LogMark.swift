@@ -49,9 +49,14 @@ struct LogMark: Hashable {
 /// The memory that a database's connections share about its log, as SQLite lays it out ("The WAL-Index File Format" of
 /// https://www.sqlite.org/walformat.html). Valid as long as its connection is open.
 struct LogIndex {
+    private let file: UnsafeMutablePointer<sqlite3_file>
+    /// The first region.
     private let memory: UnsafeMutableRawPointer
 
     private static let regionBytes: Int32 = 32_768
+    /// Each region begins with the numbers of the pages of so many frames. In the first one the header takes the place of some.
+    private static let regionSlots = 4_096
+    private static let headerSlots = 34
     private static let pageBytesOffset = 14
     private static let framesOffset = 16
     private static let pagesOffset = 20
@@ -64,17 +69,39 @@ struct LogIndex {
 
     /// Nil when the connection has not read yet, or its database keeps no log.
     init?(_ connection: Connection) {
-        guard let file = connection.databaseFile, let methods = file.pointee.pMethods, methods.pointee.iVersion >= 2,
-            connection.logFile != nil
-        else { return nil }
+        guard let file = connection.databaseFile, connection.logFile != nil, let memory = Self.region(0, of: file) else { return nil }
+        (self.file, self.memory) = (file, memory)
+    }
+
+    private static func region(_ number: Int32, of file: UnsafeMutablePointer<sqlite3_file>) -> UnsafeMutableRawPointer? {
+        guard let methods = file.pointee.pMethods, methods.pointee.iVersion >= 2 else { return nil }
         var found: UnsafeMutableRawPointer?
         let code = withUnsafeMutablePointer(to: &found) { pointer in
             pointer.withMemoryRebound(to: UnsafeMutableRawPointer?.self, capacity: 1) {
-                methods.pointee.xShmMap(file, 0, Self.regionBytes, 0, $0)
+                methods.pointee.xShmMap(file, number, regionBytes, 0, $0)
             }
         }
-        guard code == SQLITE_OK, let found else { return nil }
-        memory = found
+        return code == SQLITE_OK ? found : nil
+    }
+
+    /// Those of the frames that hold one of the pages, ascending, without a system call for each. Frames count from 0. A hint: the log
+    /// itself has the last word.
+    func frames(in range: Range<UInt32>, holding pages: [UInt32]) -> [(frame: UInt32, page: UInt32)] {
+        var found: [(frame: UInt32, page: UInt32)] = []
+        // One bit for each of them rules most other pages out.
+        var bits = SIMD8<UInt64>.zero
+        for page in pages { bits[Int(page >> 6 & 7)] |= 1 << UInt64(page & 63) }
+        var frame = Int(range.lowerBound)
+        while frame < range.upperBound {
+            let (number, first) = (frame + Self.headerSlots).quotientAndRemainder(dividingBy: Self.regionSlots)
+            guard let region = Self.region(Int32(number), of: file) else { break }
+            for slot in first..<min(Self.regionSlots, first + Int(range.upperBound) - frame) {
+                let page = region.load(fromByteOffset: 4 * slot, as: UInt32.self)
+                if bits[Int(page >> 6 & 7)] >> UInt64(page & 63) & 1 != 0, pages.contains(page) { found.append((UInt32(frame), page)) }
+                frame += 1
+            }
+        }
+        return found
     }
 
     /// Frames of the log that are committed.
@@ -157,7 +184,8 @@ extension Connection {
 
     private func file(_ which: Int32) -> UnsafeMutablePointer<sqlite3_file>? {
         var found: UnsafeMutablePointer<sqlite3_file>?
-        guard sqlite3_file_control(handle, "main", which, &found) == SQLITE_OK, found?.pointee.pMethods != nil else { return nil }
+        // Without a name it is the main database, and no names are compared.
+        guard sqlite3_file_control(handle, nil, which, &found) == SQLITE_OK, found?.pointee.pMethods != nil else { return nil }
         return found
     }
 

@@ -81,7 +81,7 @@ struct PageWitness: Hashable {
         var words = [Self.magic, salts, UInt64(frames)] + pages.flatMap { [UInt64($0.number)] + $0.sectors }
         words += [UInt64](repeating: 0, count: Self.recordBytes / 8 - 2 - words.count)
         let sum = Self.fingerprint(words)
-        return (words + [sum.high, sum.low]).flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
+        return (words + [sum.high, sum.low]).map { $0.littleEndian }.withUnsafeBytes { Array($0) }
     }
 
     /// True when the database is proven to be another one than the log was begun for.
@@ -126,7 +126,7 @@ struct PageWitness: Hashable {
 
     static func fingerprint(_ bytes: [UInt8]) -> Fingerprint { bytes.withUnsafeBytes(fingerprint(bytes:)) }
 
-    private static func fingerprint(bytes: UnsafeRawBufferPointer) -> Fingerprint {
+    static func fingerprint(bytes: UnsafeRawBufferPointer) -> Fingerprint {
         var hasher = Fingerprint.Hasher(seed: magic)
         for word in 0..<bytes.count / 8 {
             hasher.combine(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * word, as: UInt64.self)))

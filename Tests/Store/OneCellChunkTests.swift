@@ -40,6 +40,22 @@ struct OneCellChunkTests {
         try store.expectSound()
     }
 
+    @Test(
+        "one row: the chunks of its insertion and its deletion are what the versions are served as", arguments: [nil, Duration.seconds(60)])
+    func oneRow(retention: Duration?) throws {
+        let schema = Self.schema + "; CREATE TABLE k (id INTEGER PRIMARY KEY)"
+        let store = try StoreHarness("one-row-\(retention == nil)").store(schema: schema, chunkBytes: 1_024, retention: retention)
+        defer { store.close() }
+        for value in Self.values {
+            for (table, row) in [("t", "'k', 0, \(value), NULL"), ("n", "-7, \(value)"), ("w", "1, x'02', \(value), 0"), ("k", "0")] {
+                for statement in ["INSERT INTO \(table) VALUES (\(row))", "DELETE FROM \(table)"] {
+                    let outcome = try store.run(statement)
+                    #expect(try served(try #require(outcome.version), by: store) == outcome.chunks, "\(statement)")
+                }
+            }
+        }
+    }
+
     @Test("one cell: written twice in a transaction, its chunk accounts for both sequence numbers")
     func twice() throws {
         let store = try StoreHarness("one-cell-twice").store(schema: Self.schema)

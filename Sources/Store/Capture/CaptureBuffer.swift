@@ -75,7 +75,7 @@ struct CaptureBuffer {
 
     mutating func clear() {
         violation = nil
-        marks.removeAll(keepingCapacity: true)
+        if !marks.isEmpty { marks.removeAll(keepingCapacity: true) }
         if events.isEmpty, bytes.isEmpty { return }
         events.removeAll(keepingCapacity: events.count < 4_096)
         bytes.removeAll(keepingCapacity: bytes.count < 1 << 20)

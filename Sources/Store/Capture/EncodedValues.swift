@@ -11,7 +11,7 @@ extension HookValue {
 
     /// The value is at most so long as `ValueCodec` encodes it.
     var encodedLimit: Int { 1 + Self.longestVarint + contentBytes }
-    fileprivate static let longestVarint = 10
+    static let longestVarint = 10
 }
 
 /// Writes values into memory that has room for them, in the form of `ValueCodec`: an array would be asked for room at each byte.
@@ -24,6 +24,7 @@ struct EncodedValues {
 
     var written: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
 
+    @inline(__always)
     mutating func append(_ value: HookValue) {
         switch value {
         case .null: append(ValueCodec.Tag.null.rawValue)
@@ -45,13 +46,13 @@ struct EncodedValues {
     }
 
     @inline(__always)
-    private mutating func append(_ byte: UInt8) {
+    mutating func append(_ byte: UInt8) {
         memory[count] = byte
         count += 1
     }
 
     @inline(__always)
-    private mutating func appendVarint(_ value: UInt64) {
+    mutating func appendVarint(_ value: UInt64) {
         var rest = value
         while rest >= 0x80 {
             append(UInt8(truncatingIfNeeded: rest) | 0x80)
@@ -61,7 +62,7 @@ struct EncodedValues {
     }
 
     @inline(__always)
-    private mutating func append(_ content: UnsafeRawBufferPointer) {
+    mutating func append(_ content: UnsafeRawBufferPointer) {
         UnsafeMutableRawBufferPointer(rebasing: memory[count...]).copyMemory(from: content)
         count += content.count
     }

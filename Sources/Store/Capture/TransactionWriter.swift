@@ -163,7 +163,7 @@ struct TransactionWriter {
 
     func makeChunks(actor: ActorID, timestamp: HybridTimestamp, lastSequence: UInt64) -> [Chunk] {
         let whole = ChunkID(actor: actor, version: folded.version, sequences: 0...lastSequence, lastSequence: lastSequence)
-        if let whole, let body = bodyOfOneCell() { return [Chunk(id: whole, timestamp: timestamp, body: body)] }
+        if let whole, let body = bodyOfOneCell() ?? bodyOfOneRow() { return [Chunk(id: whole, timestamp: timestamp, body: body)] }
         var cutter = ChunkCutter(
             actor: actor, version: folded.version, timestamp: timestamp, lastSequence: lastSequence, from: 0, chunkBytes: chunkBytes)
         addRows(to: &cutter)
@@ -201,6 +201,18 @@ struct TransactionWriter {
                 key: UnsafeRawBufferPointer(rebasing: bytes[row.key]), causalLength: row.causalLength,
                 columnVersion: written.clock.columnVersion, sequence: written.clock.sequence,
                 value: UnsafeRawBufferPointer(rebasing: bytes[written.value]))
+        }
+    }
+
+    /// The body of the only chunk, when the transaction inserted or deleted one row and did nothing else.
+    private func bodyOfOneRow() -> [UInt8]? {
+        guard folded.rows.count == 1, folded.rows[0].freshSequence != nil || !folded.rows[0].exists else { return nil }
+        let row = folded.rows[0]
+        return buffer.bytes.withUnsafeBytes { bytes in
+            ChunkCutter.bodyOfOneRow(
+                tables[row.table], key: UnsafeRawBufferPointer(rebasing: bytes[row.key]), causalLength: row.causalLength,
+                sentinel: row.sentinel.flatMap { folded.wrote($0) ? $0.sequence : nil }, sequence: row.freshSequence,
+                values: UnsafeRawBufferPointer(rebasing: bytes[row.exists ? row.freshValues : 0..<0]), chunkBytes: chunkBytes)
         }
     }
 

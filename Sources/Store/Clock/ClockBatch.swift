@@ -18,8 +18,10 @@ struct ClockBatch {
     private var table: Table?
     private var items: [Item] = []
     private var bytes: [UInt8] = []
+    private let isOfOne: Bool
 
-    init(_ clocks: ClockTables) { self.clocks = clocks }
+    /// - Parameter isOfOne: one record will come at most, which need not wait.
+    init(_ clocks: ClockTables, isOfOne: Bool = false) { (self.clocks, self.isOfOne) = (clocks, isOfOne) }
 
     /// As `ClockTables.write`: what the overlay has an opinion about is folded before.
     mutating func write(
@@ -36,6 +38,7 @@ struct ClockBatch {
     mutating func put(
         _ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer, isNew: Bool
     ) throws(StoreError) {
+        if isOfOne { return try clocks.put(table, rowid: rowid, key, record, isNew: isNew) }
         if self.table !== table {
             try finish()
             self.table = table

@@ -60,37 +60,47 @@ struct ClockLog {
 
     /// Does to the overlay what the version `id` did. Never traps, whatever the bytes.
     static func replay(_ bytes: [UInt8], of id: Int64, into overlay: ClockOverlay) throws(MalformedInput) {
-        var reader = ByteReader(bytes)
-        var rowid: Int64 = 0
-        var tombstone: [UInt8] = []
-        while !reader.isAtEnd {
-            let head = try reader.readVarint()
-            let table = Int64(head >> 3)
-            guard let operation = Operation(rawValue: head & 3) else { throw MalformedInput("an unknown change of a clock") }
-            if head & byKey == 0 {
-                guard operation == .clock || operation == .droppedClock else { throw MalformedInput("a tombstone without a key") }
-                rowid &+= try reader.readSignedVarint()
-                overlay.set(table, rowid: rowid, operation == .clock ? try readRecord(&reader) : [], of: id)
-                continue
-            }
-            let key = try reader.readBytes()
-            switch operation {
-            case .clock: overlay.set(table, .keyClock, key, try readRecord(&reader), of: id)
-            case .droppedClock: overlay.set(table, .keyClock, key, [], of: id)
-            case .tombstone:
-                tombstone.removeAll(keepingCapacity: true)
-                appendVarint(try reader.readVarint(), to: &tombstone)
-                appendVarint(UInt64(id >> Int64(Bookkeeping.versionBits)), to: &tombstone)
-                appendVarint(Bookkeeping.version(ofID: id), to: &tombstone)
-                appendVarint(try reader.readVarint(), to: &tombstone)
-                overlay.set(table, .tombstone, key, tombstone[...], of: id)
-            case .droppedTombstone: overlay.set(table, .tombstone, key, [], of: id)
-            }
+        try bytes.withBytes { (bytes) throws(MalformedInput) in
+            var reader = RecordReader(bytes)
+            var rowid: Int64 = 0
+            while !reader.isAtEnd { try replay(&reader, after: &rowid, of: id, into: overlay) }
         }
         overlay.took(id, logBytes: bytes.count)
     }
 
-    private static func readRecord(_ reader: inout ByteReader) throws(MalformedInput) -> ArraySlice<UInt8> {
+    /// One clock or tombstone.
+    private static func replay(
+        _ reader: inout RecordReader, after rowid: inout Int64, of id: Int64, into overlay: ClockOverlay
+    ) throws(MalformedInput) {
+        let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
+        let head = try reader.readVarint()
+        let table = Int64(head >> 3)
+        guard let operation = Operation(rawValue: head & 3) else { throw MalformedInput("an unknown change of a clock") }
+        if head & byKey == 0 {
+            guard operation == .clock || operation == .droppedClock else { throw MalformedInput("a tombstone without a key") }
+            let difference = try reader.readVarint()
+            rowid &+= Int64(bitPattern: difference >> 1) ^ -Int64(bitPattern: difference & 1)
+            return overlay.set(table, rowid: rowid, operation == .clock ? try readRecord(&reader) : nothing, of: id)
+        }
+        let key = try reader.readBytes()
+        switch operation {
+        case .clock: overlay.set(table, .keyClock, key, try readRecord(&reader), of: id)
+        case .droppedClock: overlay.set(table, .keyClock, key, nothing, of: id)
+        case .tombstone:
+            let (causalLength, sequence) = (try reader.readVarint(), try reader.readVarint())
+            withUnsafeTemporaryAllocation(byteCount: RecordWriter.limit(cells: 0), alignment: 1) { memory in
+                var tombstone = RecordWriter(memory)
+                tombstone.append(causalLength)
+                tombstone.append(UInt64(id >> Int64(Bookkeeping.versionBits)))
+                tombstone.append(Bookkeeping.version(ofID: id))
+                tombstone.append(sequence)
+                overlay.set(table, .tombstone, key, tombstone.written, of: id)
+            }
+        case .droppedTombstone: overlay.set(table, .tombstone, key, nothing, of: id)
+        }
+    }
+
+    private static func readRecord(_ reader: inout RecordReader) throws(MalformedInput) -> UnsafeRawBufferPointer {
         let record = try reader.readBytes()
         if record.isEmpty { throw MalformedInput("an empty clock record") }
         return record

@@ -108,7 +108,7 @@ final class ClockOverlay {
     // MARK: Changing
 
     /// Sets or, with an empty record, drops a clock that is found by rowid.
-    func set(_ table: Int64, rowid: Int64, _ record: ArraySlice<UInt8>, of version: Int64) {
+    func set(_ table: Int64, rowid: Int64, _ record: UnsafeRawBufferPointer, of version: Int64) {
         let hash = Self.hash(table, rowid)
         let known = index.find(hash) { entries[$0].kind == .rowidClock && entries[$0].rowid == rowid && entries[$0].table == table }
         let range = append(record)
@@ -121,9 +121,9 @@ final class ClockOverlay {
     }
 
     /// Sets or drops a clock that is found by key, or a tombstone.
-    func set(_ table: Int64, _ kind: Kind, _ key: ArraySlice<UInt8>, _ record: ArraySlice<UInt8>, of version: Int64) {
-        let hash = Self.hash(table, kind, key.withUnsafeBytes { keyHash($0) })
-        let known = key.withUnsafeBytes { position(table, kind, $0, hash) }
+    func set(_ table: Int64, _ kind: Kind, _ key: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer, of version: Int64) {
+        let hash = Self.hash(table, kind, keyHash(key))
+        let known = position(table, kind, key, hash)
         let range = append(record)
         if let known {
             entries[known].record = range
@@ -133,9 +133,9 @@ final class ClockOverlay {
         }
     }
 
-    private func append(_ content: ArraySlice<UInt8>) -> Range<Int> {
+    private func append(_ content: UnsafeRawBufferPointer) -> Range<Int> {
         let start = bytes.count
-        bytes.append(contentsOf: content)
+        if !content.isEmpty { bytes.append(contentsOf: content) }
         return start..<bytes.count
     }
 
@@ -174,8 +174,8 @@ final class ClockOverlay {
         let rest = (direct: directVersions.filter { $0 > id }, large: largeLogs.filter { $0 > id })
         restart(at: id)
         for entry in old where entry.version > id {
-            let key = append(oldBytes[entry.key])
-            let record = append(oldBytes[entry.record])
+            let key = oldBytes[entry.key].withUnsafeBytes { append($0) }
+            let record = oldBytes[entry.record].withUnsafeBytes { append($0) }
             insert(
                 Entry(
                     table: entry.table, kind: entry.kind, rowid: entry.rowid, key: key, hash: entry.hash, record: record,
@@ -193,14 +193,24 @@ final class ClockOverlay {
     /// The entries in the order of the tables' pages.
     func sortedPositions() -> [Int] {
         bytes.withUnsafeBytes { all in
-            entries.indices.sorted { left, right in
-                let (a, b) = (entries[left], entries[right])
-                if a.table != b.table { return a.table < b.table }
-                if a.kind != b.kind { return a.kind.rawValue < b.kind.rawValue }
-                if a.kind == .rowidClock { return a.rowid < b.rowid }
-                return Self.precedes(all, a.key, b.key)
+            var places = entries.indices.map { (table: entries[$0].table, start: Self.start(of: entries[$0], all), position: $0) }
+            places.sort { left, right in
+                if left.table != right.table { return left.table < right.table }
+                if left.start != right.start { return left.start < right.start }
+                let (a, b) = (entries[left.position], entries[right.position])
+                return a.kind == .rowidClock ? a.rowid < b.rowid : Self.precedes(all, a.key, b.key)
             }
+            return places.map(\.position)
         }
+    }
+
+    /// The kind of an entry, then the first 62 bits of where it belongs: these decide most comparisons.
+    private static func start(of entry: Entry, _ all: UnsafeRawBufferPointer) -> UInt64 {
+        var bits = UInt64(bitPattern: entry.rowid) ^ 1 << 63
+        if entry.kind != .rowidClock {
+            for offset in 0..<8 { bits = bits << 8 | (offset < entry.key.count ? UInt64(all[entry.key.lowerBound + offset]) : 0) }
+        }
+        return UInt64(entry.kind.rawValue) << 62 | bits >> 2
     }
 
     private static func precedes(_ all: UnsafeRawBufferPointer, _ left: Range<Int>, _ right: Range<Int>) -> Bool {

@@ -59,11 +59,16 @@ enum ClockRecord {
         into bytes: inout [UInt8]
     ) {
         bytes.removeAll(keepingCapacity: true)
-        appendHead(hash, causalLength, sentinel, to: &bytes)
-        guard columns > 0 else { return }
-        appendVarint(UInt64(site), to: &bytes)
-        appendVarint(version, to: &bytes)
-        CellRun.appendFresh(count: columns, sequence: sequence, to: &bytes)
+        withUnsafeTemporaryAllocation(byteCount: RecordWriter.limit(cells: 1), alignment: 4) { memory in
+            var writer = RecordWriter(memory)
+            writer.appendHead(hash, causalLength, sentinel)
+            if columns > 0 {
+                writer.append(UInt64(site))
+                writer.append(version)
+                writer.appendFreshRun(count: columns, sequence: sequence)
+            }
+            bytes.append(contentsOf: writer.written)
+        }
     }
 
     /// The record of a row that one version inserted, with a cell for each column in order.
@@ -101,35 +106,47 @@ enum ClockRecord {
     static func decode<Cell>(
         _ bytes: UnsafeRawBufferPointer, keying: Keying, columns: Int, sites: Int, _ make: (CellClock) -> Cell
     ) throws(MalformedInput) -> DecodedClock<Cell> {
-        var reader = RecordReader(bytes)
-        let hash = keying == .rowid ? try reader.readWord() : nil
-        let head = try reader.readVarint()
-        var clock = DecodedClock<Cell>(causalLength: min(head >> 2, CellRun.versionLimit - 1), hash: hash)
-        guard head >> 2 & 1 == 1 else { throw MalformedInput("a live row has the causal length \(head >> 2)") }
-        switch head & 3 {
-        case 0: break
-        case 1, 2:
-            let site = try reader.readSite(sites)
-            clock.sentinel = SentinelClock(
-                site: site, version: try reader.readCounter(), sequence: try reader.readCounter(), isDerived: head & 3 == 2)
-        default: throw MalformedInput("an unknown kind of sentinel")
-        }
-        if reader.isAtEnd { return clock }
+        var clock = DecodedClock<Cell>(causalLength: 0, hash: nil)
         var failure: MalformedInput?
-        clock.cells = withUnsafeTemporaryAllocation(of: CellClock.self, capacity: columns) { cells in
+        withUnsafeTemporaryAllocation(of: CellClock.self, capacity: columns) { cells in
             do throws(MalformedInput) {
-                let count = try reader.readCells(into: cells, sites: sites)
-                return Array(unsafeUninitializedCapacity: count) { made, size in
-                    for index in 0..<count { made.initializeElement(at: index, to: make(cells[index])) }
-                    size = count
-                }
+                let (head, count) = try decode(
+                    bytes, keying: keying, sites: sites, into: UnsafeMutableBufferPointer(rebasing: cells[..<columns]))
+                clock = DecodedClock(causalLength: head.causalLength, sentinel: head.sentinel, hash: head.hash)
+                // An array that is made with its size looks for its type at run time, which costs more than filling it.
+                if count > 0 { clock.cells.reserveCapacity(count) }
+                for index in 0..<count { clock.cells.append(make(cells[index])) }
             } catch {
                 failure = error
-                return []
             }
         }
         if let failure { throw failure }
         return clock
+    }
+
+    /// What a record says before its cells.
+    typealias Head = (hash: UInt32?, causalLength: UInt64, sentinel: SentinelClock?)
+
+    /// As above, without taking memory. Returns the number of the cells.
+    ///
+    /// - Parameter cells: room for a cell of each column, and no more.
+    static func decode(
+        _ bytes: UnsafeRawBufferPointer, keying: Keying, sites: Int, into cells: UnsafeMutableBufferPointer<CellClock>
+    ) throws(MalformedInput) -> (head: Head, count: Int) {
+        var reader = RecordReader(bytes)
+        let hash = keying == .rowid ? try reader.readWord() : nil
+        let head = try reader.readVarint()
+        guard head >> 2 & 1 == 1 else { throw MalformedInput("a live row has the causal length \(head >> 2)") }
+        var sentinel: SentinelClock?
+        switch head & 3 {
+        case 0: break
+        case 1, 2:
+            let site = try reader.readSite(sites)
+            sentinel = SentinelClock(
+                site: site, version: try reader.readCounter(), sequence: try reader.readCounter(), isDerived: head & 3 == 2)
+        default: throw MalformedInput("an unknown kind of sentinel")
+        }
+        return ((hash, min(head >> 2, CellRun.versionLimit - 1), sentinel), try reader.readCells(into: cells, sites: sites))
     }
 }
 
@@ -154,7 +171,7 @@ extension FoundClock {
 }
 
 /// Reads a record where it lies; what `ByteReader` and `CellRun` do for bytes of an array.
-private struct RecordReader {
+struct RecordReader {
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
 
@@ -190,6 +207,14 @@ private struct RecordReader {
             if byte & 0x80 == 0 { return value }
             shift += 7
         }
+    }
+
+    /// Bytes behind their length.
+    mutating func readBytes() throws(MalformedInput) -> UnsafeRawBufferPointer {
+        let count = try readVarint()
+        guard count <= UInt64(bytes.count - position) else { throw MalformedInput("truncated: \(count) bytes are missing") }
+        defer { position += Int(count) }
+        return UnsafeRawBufferPointer(rebasing: bytes[position..<position + Int(count)])
     }
 
     /// A varint below `CellRun.counterLimit`.
@@ -281,7 +306,7 @@ private struct RecordReader {
 }
 
 /// Writes a record into memory that has room for it: an array would be asked for room at each byte.
-private struct RecordWriter {
+struct RecordWriter {
     private let memory: UnsafeMutableRawBufferPointer
     private(set) var count = 0
 
@@ -316,6 +341,14 @@ private struct RecordWriter {
         append(UInt64(sentinel.site))
         append(sentinel.version)
         append(sentinel.sequence)
+    }
+
+    /// As `CellRun.appendFresh`, of at least one cell.
+    mutating func appendFreshRun(count: Int, sequence: UInt64) {
+        append(UInt64(count << 3 | 7))
+        append(0)
+        append(1)
+        append(sequence)
     }
 
     /// As `CellRun.append`.

@@ -4,6 +4,8 @@ struct RowIndex {
     private var hashes: [UInt64] = []
     private var count = 0
 
+    var isEmpty: Bool { count == 0 }
+
     mutating func reserve(_ rows: Int) {
         guard rows > 1, (rows + 1) * 2 > slots.count else { return }
         rebuild(capacity: rows)

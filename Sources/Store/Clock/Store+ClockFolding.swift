@@ -36,7 +36,8 @@ extension ClockTables {
         for position in positions {
             let entry = overlay.entries[position]
             // A table that is gone took its clocks along.
-            guard let table = catalog.table(withID: entry.table) ?? catalog.renamed[entry.table] else { continue }
+            guard let table = last?.id == entry.table ? last : catalog.table(withID: entry.table) ?? catalog.renamed[entry.table]
+            else { continue }
             if table !== last { (last, newest) = (table, try newestClock(table)) }
             switch entry.kind {
             case .rowidClock, .keyClock: try foldClock(entry, table, newest: newest, &batch)

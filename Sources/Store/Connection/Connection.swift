@@ -375,7 +375,7 @@ struct StatementCache {
 
     let limit: Int
     /// The one that ran last, apart from the others: most often it runs again.
-    private var newest: Entry?
+    private var newest: (sql: String, statement: PreparedStatement)?
     /// The others; the one that ran last is at the end.
     private var statements: [Entry] = []
     /// Of all of them.
@@ -387,14 +387,25 @@ struct StatementCache {
         sql.utf8.withContiguousStorageIfAvailable { keyHash(UnsafeRawBufferPointer($0)) } ?? UInt64(sql.utf8.count)
     }
 
+    /// Texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
+    private static func haveSameBytes(_ left: String, _ right: String) -> Bool {
+        var (left, right) = (left, right)
+        return left.withUTF8 { left in
+            right.withUTF8 { right in
+                guard left.count == right.count, let one = left.baseAddress, let other = right.baseAddress else { return false }
+                return one == other || memcmp(one, other, left.count) == 0
+            }
+        }
+    }
+
     /// Takes a statement out, so that a cursor that is still open never shares it.
     mutating func take(_ sql: String) -> PreparedStatement? {
-        let hash = Self.hash(sql)
-        if let last = newest, last.hash == hash, last.sql == sql {
+        if let last = newest, Self.haveSameBytes(last.sql, sql) {
             newest = nil
             bytes -= last.statement.bytes
             return last.statement
         }
+        let hash = Self.hash(sql)
         guard let index = statements.lastIndex(where: { $0.hash == hash && $0.sql == sql }) else { return nil }
         bytes -= statements[index].statement.bytes
         return statements.remove(at: index).statement
@@ -402,13 +413,13 @@ struct StatementCache {
 
     mutating func put(_ statement: PreparedStatement, _ sql: String) {
         guard limit > 0, sql.utf8.count <= Self.longestText else { return }
-        if let last = newest { statements.append(last) }
+        if let last = newest { statements.append(Entry(sql: last.sql, hash: Self.hash(last.sql), statement: last.statement)) }
         bytes += statement.bytes
         while let oldest = statements.first, statements.count >= limit || bytes > Self.allBytes {
             bytes -= oldest.statement.bytes
             statements.removeFirst()
         }
-        newest = Entry(sql: sql, hash: Self.hash(sql), statement: statement)
+        newest = (sql, statement)
     }
 
     mutating func removeAll() {

@@ -44,6 +44,7 @@ package final class PreparedStatement {
     }
 
     /// Binds without a copy: the value has to live unchanged until `forgetBorrowed`.
+    @inline(__always)
     func bindBorrowed(_ index: Int32, _ value: Value) throws(StoreError) {
         let code: Int32
         switch value {

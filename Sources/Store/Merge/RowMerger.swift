@@ -52,7 +52,7 @@ struct RowMerger {
         }
     }
 
-    private static func failure(_ error: StoreError, _ table: Table) -> MergeFailure {
+    static func failure(_ error: StoreError, _ table: Table) -> MergeFailure {
         switch error {
         case .statementRefused(let message, _), .tooLarge(let message): .constraint(message)
         default: .store(error)
@@ -69,7 +69,7 @@ struct RowMerger {
         var held: [HeldCell] = []
     }
 
-    private mutating func mergeRow(_ row: RowChange, _ table: Table, _ key: [Value], _ existence: UInt64?) throws(StoreError) {
+    mutating func mergeRow(_ row: RowChange, _ table: Table, _ key: [Value], _ existence: UInt64?) throws(StoreError) {
         guard !key.isEmpty else { return try hold(row, table, existence, KeyFit.misfit(row.key, in: table)) }
         let hash = row.key.withUnsafeBytes { keyHash($0) }
         if window == nil, expectsNewRows, try insertNew(row, table, key, hash) { return }
@@ -169,7 +169,7 @@ struct RowMerger {
     }
 
     /// Runs a statement. False when SQLite would not have one of its values: the closer look finds out which.
-    private static func isTaken(_ statement: PreparedStatement, _ table: Table) throws(StoreError) -> Bool {
+    static func isTaken(_ statement: PreparedStatement, _ table: Table) throws(StoreError) -> Bool {
         do throws(StoreError) {
             try statement.run()
             return true
@@ -178,6 +178,12 @@ struct RowMerger {
             _ = table.statements.forgetChecks(error)
             return false
         }
+    }
+
+    /// So many cells of a row have won, and the `UpdateMerger` has written them.
+    mutating func noteWritten(_ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, cells: Int) {
+        keys.addRow(table, rowid: rowid, key: key)
+        impact += cells
     }
 
     /// The list of the rows that were merged since the last call.
@@ -195,7 +201,7 @@ struct RowMerger {
             let statement = try table.statements(.insertUnlessThere)
             defer { statement.forgetBorrowed() }
             var done = rows.lowerBound
-            var batch = ClockBatch(clocks)
+            var batch = ClockBatch(clocks, isOfOne: rows.count == 1)
             while done < rows.upperBound {
                 let start = done
                 let body = inserted.rows[start].body

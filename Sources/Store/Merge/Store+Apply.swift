@@ -84,15 +84,12 @@ struct ApplyBatch {
     /// the plain case: the pieces are then to be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
         guard !usesSavepoints, let last = pieces.last, last.id.version <= store.numbers.accepted(of: last.id.actor),
-            last.id.lastSequence < CellRun.counterLimit, store.ledger[last.id.actor]?.partials[last.id.version] == nil,
-            pieces.allSatisfy({ $0.id.lastSequence == last.id.lastSequence && !store.ledger.contains($0.id) })
+            last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id)
         else { return false }
-        var received = IntervalSet()
-        for piece in pieces { received.insert(piece.id.sequences) }
-        guard received.contains(0...last.id.lastSequence) else { return false }
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: store.catalog)
-        guard inserted != nil || pieces.count > 1 else { return false }
+        let updated = isLarge || inserted != nil ? nil : UpdatedRows(pieces, catalog: store.catalog)
+        guard inserted != nil || updated != nil || pieces.count > 1 else { return false }
         do throws(MergeFailure) {
             if isLarge {
                 let site = try inStore { () throws(StoreError) in try store.sites.makeOrdinal(of: last.id.actor, store.connection) }
@@ -102,10 +99,14 @@ struct ApplyBatch {
             }
             var assembled = AssembledVersion()
             // Decoded only when it must be.
-            if inserted == nil, !assemble(pieces, &assembled) { return false }
+            if inserted == nil, updated == nil, !assemble(pieces, &assembled) { return false }
             let site = try inStore { () throws(StoreError) in try store.sites.makeOrdinal(of: last.id.actor, store.connection) }
             if let inserted {
                 try finish(inserted, pieces, last, site)
+            } else if let updated {
+                var merger = merger(for: last.timestamp, site: site, version: last.id.version)
+                try UpdateMerger.merge(updated, updated.rows.indices, with: &merger)
+                try finish(merger, last, site, rows: updated.rows.count)
             } else {
                 try finish(&assembled, last, site, hadPartial: false)
             }
@@ -119,6 +120,19 @@ struct ApplyBatch {
                 throw .statementRefused(message: reason, sql: "")
             }
         }
+    }
+
+    /// Nothing of the chunk's version is here.
+    private func isUnheardOf(_ id: ChunkID) -> Bool {
+        guard let entry = store.ledger[id.actor] else { return true }
+        return !entry.isComplete(id.version) && (entry.partials.isEmpty || entry.partials[id.version] == nil)
+    }
+
+    private static func areWhole(_ pieces: ArraySlice<Chunk>, like id: ChunkID) -> Bool {
+        if pieces.count == 1 { return id.isComplete }
+        var received = IntervalSet()
+        for piece in pieces { received.insert(piece.id.sequences) }
+        return pieces.allSatisfy { $0.id.lastSequence == id.lastSequence } && received.contains(0...id.lastSequence)
     }
 
     /// Puts the pieces of a version together. False when they are not the plain case.
@@ -287,7 +301,12 @@ struct ApplyBatch {
             let rest = assembled.rows.count == inserted.rows.count ? assembled.rows[done...] : assembled.rows[...]
             for row in rest { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }
         }
-        if !merger.keys.isEmpty { try writeVersion(merger, last, site, rows: inserted.rows.count) }
+        try finish(merger, last, site, rows: inserted.rows.count)
+    }
+
+    /// All of the so many rows of a version have been merged.
+    private mutating func finish(_ merger: RowMerger, _ last: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
+        if !merger.keys.isEmpty { try writeVersion(merger, last, site, rows: rows) }
         complete(last.id.actor, site, last.id.version...last.id.version, hasRow: !merger.keys.isEmpty)
         store.clock.observe(last.timestamp, wall: store.options.wallClock())
     }

@@ -85,6 +85,8 @@ struct AssembledVersion {
             existence = change.cells.reduce(UInt64.max) { min($0, $1.sequence) }
             change.cells.removeAll { $0.column < 0 }
         }
+        // A version of one row needs no index.
+        if index.isEmpty, let only = rows.first { index.insert(only.change.key.withUnsafeBytes { keyHash($0) }, 0) }
         let hash = row.key.withUnsafeBytes { keyHash($0) }
         let known = index.find(hash) {
             rows[$0].table === table && rows[$0].change.key == row.key && rows[$0].change.causalLength == row.causalLength
@@ -93,7 +95,7 @@ struct AssembledVersion {
             let key: [Value]
             do { key = try KeyFit.values(row.key, in: table) } catch { throw .refused("table \(table.name): \(error.reason)") }
             rows.append(Row(change: change, table: table, key: key, existence: existence))
-            index.insert(hash, rows.count - 1)
+            if rows.count > 1 { index.insert(hash, rows.count - 1) }
             return
         }
         // A piece of a row whose other pieces were in other chunks, or the same piece again.

@@ -99,6 +99,8 @@ struct VersionPieces {
             guard isPlain else { return }
             if let inserted = InsertedRows([chunk], catalog: catalog) {
                 isPlain = inserted.areInOrder
+            } else if let updated = UpdatedRows([chunk], catalog: catalog) {
+                isPlain = updated.areInOrder
             } else {
                 isPlain = PieceRows(chunk, catalog) != nil
             }

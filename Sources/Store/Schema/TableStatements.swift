@@ -10,13 +10,14 @@ final class TableStatements {
 
     @exclusivity(unchecked) private var cache: [PreparedStatement?] = Array(repeating: nil, count: Kind.allCases.count)
     /// Inserts and updates of some of the columns.
-    private var partialInserts = PartialStatements()
-    private var partialUpdates = PartialStatements()
+    @exclusivity(unchecked) private var partialInserts = PartialStatements()
+    @exclusivity(unchecked) private var partialUpdates = PartialStatements()
 
     enum Kind: Int, CaseIterable {
         case readClock, newestClock, insertClock, updateClock, deleteClock, readTombstone, insertTombstone, updateTombstone,
             deleteTombstone, findRow, readValues, readForSync, insertWhole, insertUnlessThere, deleteRow,
-            insertManyClocks, insertSomeClocks, putManyClocks, putSomeClocks, readManyClocks, readSomeClocks
+            insertManyClocks, insertSomeClocks, putManyClocks, putSomeClocks, readManyClocks, readSomeClocks,
+            findWithClock, findWithClocks
 
         /// The statement writes rows of the user's table.
         var writesRows: Bool { self == .insertWhole || self == .insertUnlessThere }
@@ -61,20 +62,24 @@ final class TableStatements {
 struct PartialStatements {
     static let limit = 32
 
-    /// The one that ran last is at the end.
-    private var entries: [(numbers: [Int], statement: PreparedStatement)] = []
+    private var entries: [(numbers: [Int], statement: PreparedStatement, lastUse: Int)] = []
+    private var uses = 0
 
     var count: Int { entries.count }
 
     mutating func find(_ numbers: [Int]) -> PreparedStatement? {
-        guard let index = entries.lastIndex(where: { $0.numbers == numbers }) else { return nil }
-        if index < entries.count - 1 { entries.append(entries.remove(at: index)) }
-        return entries[entries.count - 1].statement
+        guard let index = entries.indices.first(where: { entries[$0].numbers == numbers }) else { return nil }
+        uses += 1
+        entries[index].lastUse = uses
+        return entries[index].statement
     }
 
     mutating func add(_ statement: PreparedStatement, _ numbers: [Int]) {
-        if entries.count >= Self.limit { entries.removeFirst() }
-        entries.append((numbers, statement))
+        if entries.count >= Self.limit, let oldest = entries.indices.min(by: { entries[$0].lastUse < entries[$1].lastUse }) {
+            entries.remove(at: oldest)
+        }
+        uses += 1
+        entries.append((numbers, statement, uses))
     }
 
     mutating func removeAll() { entries.removeAll() }
@@ -98,6 +103,8 @@ struct TableSQL {
     /// Clocks that one statement reads at most, and those that the next smaller one does.
     static let clocksRead = 32
     static let fewClocksRead = 8
+    /// Rows that one statement finds with their clocks.
+    static let rowsFound = 16
 
     init(name: String, keying: Keying, keys: [String], columns: [Column], rowid: String) {
         table = quoted(name)
@@ -142,6 +149,23 @@ struct TableSQL {
         "SELECT c.clock FROM (VALUES \(Self.rows(count, width: 1))) AS wanted LEFT JOIN \(clock) AS c ON c.key = wanted.column1"
     }
 
+    /// Parameters: the key columns, and for `Keying.packedKey` the packed key. Columns: the rowid, the clock or NULL, 0.
+    private var findWithClock: String {
+        let (row, key) = keying == .packedKey ? ("0", "?\(keys.count + 1)") : ("r.\(rowid)", "r.\(rowid)")
+        let wanted = keys.enumerated().map { "r.\($1) = ?\($0 + 1)" }.joined(separator: " AND ")
+        return "SELECT \(row), c.clock, 0 FROM \(table) AS r LEFT JOIN \(clock) AS c ON c.key = \(key) WHERE \(wanted)"
+    }
+
+    /// The same parameters for each of `rowsFound` rows. For each of them: the rowid or NULL, the clock or NULL, its place among them.
+    private var findWithClocks: String {
+        let width = keys.count + (keying == .packedKey ? 1 : 0)
+        let values = (0..<Self.rowsFound).map { row in "(\(row)\((1...width).map { ", ?\(row * width + $0)" }.joined()))" }
+        let row = keying == .packedKey ? "CASE WHEN r.\(keys[0]) IS NOT NULL THEN 0 END" : "r.\(rowid)"
+        let wanted = keys.enumerated().map { "r.\($1) = w.column\($0 + 2)" }.joined(separator: " AND ")
+        return "SELECT \(row), c.clock, w.column1 FROM (VALUES \(values.joined(separator: ", "))) AS w LEFT JOIN \(table) AS r "
+            + "ON \(wanted) LEFT JOIN \(clock) AS c ON c.key = \(keying == .packedKey ? "w.column\(width + 1)" : row)"
+    }
+
     /// `(?1, ?2), (?3, ?4)`…
     private static func rows(_ count: Int, width: Int) -> String {
         (0..<count).map { row in "(\((1...width).map { "?\(row * width + $0)" }.joined(separator: ", ")))" }.joined(separator: ", ")
@@ -173,6 +197,8 @@ struct TableSQL {
         case .putSomeClocks: return putClocks(Self.fewClocksTogether)
         case .readManyClocks: return readClocks(Self.clocksRead)
         case .readSomeClocks: return readClocks(Self.fewClocksRead)
+        case .findWithClock: return findWithClock
+        case .findWithClocks: return findWithClocks
         case .findRow:
             // Parameters: the key columns. Columns: rowid, key columns. An index answers it, where the key has one.
             let row = keying == .packedKey ? "0" : rowid

@@ -126,6 +126,44 @@ struct ChunkCutter {
         }
     }
 
+    /// The body that a cutter makes of one inserted or deleted row alone, for a fifth of the work. Nil where it would cut the row.
+    ///
+    /// - Parameter sequence: as for `addInserted`; nil for a deletion, which has no values.
+    static func bodyOfOneRow(
+        _ table: Table, key: UnsafeRawBufferPointer, causalLength: UInt64, sentinel: UInt64?, sequence: UInt64?,
+        values: UnsafeRawBufferPointer, chunkBytes: Int
+    ) -> [UInt8]? {
+        let columns = sequence == nil ? 0 : table.capture.count
+        guard columns < 2 || rowBytes + key.count + 3 * columns + values.count <= chunkBytes else { return nil }
+        let (name, names, keyField) = (table.wireName, columns > 0 ? table.allWireColumns : [], table.wireKeyField)
+        // Six single bytes and six numbers beside the names, the key and the values.
+        let limit = 6 + 6 * HookValue.longestVarint + name.count + names.count + key.count + values.count + keyField.count
+        return withUnsafeTemporaryAllocation(byteCount: limit, alignment: 1) { memory in
+            var body = EncodedValues(memory)
+            body.append(ChangesetCodec.format)
+            body.append(1)
+            name.withUnsafeBytes { body.append($0) }
+            body.appendVarint(UInt64(columns))
+            names.withUnsafeBytes { body.append($0) }
+            // One row, of table 0, and which of the two numbers behind its key are there.
+            body.append(1)
+            body.append((causalLength != 1 ? 1 : 0) | (sentinel != nil ? 2 : 0))
+            body.appendVarint(UInt64(key.count))
+            body.append(key)
+            if causalLength != 1 { body.appendVarint(causalLength) }
+            if let sentinel { body.appendVarint(sentinel) }
+            body.appendVarint(UInt64(columns << 3 | 7))
+            if let sequence, columns > 0 {
+                body.append(0)
+                body.append(1)
+                body.appendVarint(sequence)
+            }
+            body.append(values)
+            keyField.withUnsafeBytes { body.append($0) }
+            return Array(body.written)
+        }
+    }
+
     private static func first(_ sentinel: UInt64?, _ cell: UInt64?) -> UInt64? {
         guard let sentinel, let cell else { return sentinel ?? cell }
         return min(sentinel, cell)

@@ -11,6 +11,8 @@ enum InstructionCounter {
     private nonisolated(unsafe) static var files = 0
 
     static var isOn: Bool { prefix != nil }
+    /// Only what SQLite does itself is counted, and what the C library does for it: no code of the store can do with less.
+    nonisolated(unsafe) static var countsSQLiteAlone = false
 
     /// The instructions that `body` takes.
     static func count(_ body: () throws -> Void) -> Int {
@@ -23,6 +25,7 @@ enum InstructionCounter {
         defer { unlink(path) }
         guard let file = fopen(path, "r") else { fatalError("callgrind wrote no file \(path)") }
         defer { fclose(file) }
+        if countsSQLiteAlone { return instructionsOfSQLite(file) }
         var total: Int?
         var line = [CChar](repeating: 0, count: 4_096)
         while fgets(&line, Int32(line.count), file) != nil {
@@ -30,6 +33,30 @@ enum InstructionCounter {
             total = line.withUnsafeBufferPointer { Int(atoll($0.baseAddress! + 8)) }
         }
         guard let total else { fatalError("\(path) has no total") }
+        return total
+    }
+
+    /// Reads a profile ("Callgrind Format Specification" of Valgrind's manual).
+    private static func instructionsOfSQLite(_ file: UnsafeMutablePointer<FILE>) -> Int {
+        // An object's name is told once, behind its number.
+        var names: [Substring: Substring] = [:]
+        func object(_ text: Substring) -> Substring {
+            let parts = text.split(separator: " ", maxSplits: 1)
+            if parts.count == 2 { names[parts[0]] = parts[1].split(separator: "/").last }
+            return names[parts[0]] ?? ""
+        }
+        var (isInSQLite, isCall, callsLibrary, total) = (false, false, false, 0)
+        var (buffer, size): (UnsafeMutablePointer<CChar>?, Int) = (nil, 0)
+        defer { free(buffer) }
+        while getline(&buffer, &size, file) > 0, let line = buffer.map({ String(cString: $0).dropLast() }) {
+            if line.hasPrefix("ob=") { isInSQLite = object(line.dropFirst(3)).hasPrefix("libsqlite3") }
+            if line.hasPrefix("cob=") { callsLibrary = object(line.dropFirst(4)).hasPrefix("libc.") }
+            if line.hasPrefix("calls=") { isCall = true }
+            // A place and its cost; behind `calls=` that of the call.
+            guard let first = line.first, "0123456789+-*".contains(first) else { continue }
+            if isInSQLite, !isCall || callsLibrary { total += line.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0 }
+            if isCall { (isCall, callsLibrary) = (false, false) }
+        }
         return total
     }
 

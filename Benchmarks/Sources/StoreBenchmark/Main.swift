@@ -31,6 +31,7 @@ struct Options {
             case "--holds": holdRows = Int(value).map { max($0, 0) } ?? 0
             case "--directory": directory = value
             case "--only": only = value.split(separator: ",").map(String.init)
+            case "--within" where value == "sqlite": InstructionCounter.countsSQLiteAlone = true
             default: Self.fail("unknown option \(option)")
             }
         }
@@ -39,7 +40,7 @@ struct Options {
     private static func fail(_ message: String) -> Never {
         print(
             "\(message)\nusage: StoreBenchmark [--rows N] [--rounds N] [--directory PATH] [--large GIGABYTES] [--holds ROWS] "
-                + "[--only NAME,NAME] [\(instructions)]")
+                + "[--only NAME,NAME] [\(instructions) [--within sqlite]]")
         exit(2)
     }
 

@@ -52,6 +52,7 @@ extension ByteWriter {
         for path in SyncConfiguration.durations { write(sync[keyPath: path]) }
         for path in SyncConfiguration.integers { writeInteger(sync[keyPath: path]) }
         writeVarint(sync.rangeVersions)
+        write(sync.comparison.rawValue)
     }
 
     private mutating func write(_ ledger: VersionLedger) {
@@ -139,6 +140,7 @@ extension ByteReader {
         for path in SyncConfiguration.durations { sync[keyPath: path] = try readDurationSetting() }
         for path in SyncConfiguration.integers { sync[keyPath: path] = try readSetting() }
         sync.rangeVersions = try readVarint()
+        sync.comparison = try readCase("comparison of sync")
         return sync
     }
 

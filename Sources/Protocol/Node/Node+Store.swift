@@ -75,7 +75,7 @@ extension Node {
 
     /// Takes note of what is on disk now, and lets the machines know.
     mutating func note(_ changes: [LedgerChange], now: Instant) {
-        for change in changes { ledger.apply(change) }
+        for change in changes { sync.apply(change, to: &ledger) }
         if !chaos.point(.digestLate) { tellDigest(now: now) }
     }
 

@@ -76,5 +76,6 @@ extension Node {
     public func checkThoroughly() {
         checkInvariants()
         ledger.checkInvariants()
+        sync.sketcher.checkInvariants(ledger)
     }
 }

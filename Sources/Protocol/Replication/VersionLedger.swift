@@ -14,8 +14,8 @@ public struct VersionLedger: Hashable, Sendable {
     private var buckets: [UInt64] = []
     /// Digest of everything known; equal ledgers have equal fingerprints.
     public private(set) var fingerprint = Fingerprint.zero
-    /// Actors of which more is known than the versions from 1 on.
-    private var scattered = 0
+    /// Actors of which more is known than the versions from 1 on, in ascending order.
+    private(set) var scattered: [ActorID] = []
 
     public typealias Entry = LedgerEntry
     public typealias Partial = PartialVersion
@@ -58,13 +58,18 @@ public struct VersionLedger: Hashable, Sendable {
         let count = entries.count
         var change = (before: false, after: false)
         let difference = Self.changing(&entries[actor, default: LedgerEntry()], &change, body)
-        if change.before != change.after { scattered += change.after ? 1 : -1 }
+        if change.before != change.after { setScattered(actor, change.after) }
         if entries.count != count { order.insert(actor, at: order.partitioningIndex { $0 > actor }) }
         guard difference != .zero else { return false }
         fingerprint += difference
         if buckets.isEmpty { buckets = Array(repeating: 0, count: Self.bucketCount) }
         buckets[Self.bucket(of: actor)] &+= difference.low
         return true
+    }
+
+    private mutating func setScattered(_ actor: ActorID, _ isScattered: Bool) {
+        let index = scattered.partitioningIndex { $0 >= actor }
+        if isScattered { scattered.insert(actor, at: index) } else { scattered.remove(at: index) }
     }
 
     private static func changing(
@@ -76,7 +81,7 @@ public struct VersionLedger: Hashable, Sendable {
     }
 
     /// False when no actor has a gap.
-    public var mayHaveGaps: Bool { scattered > 0 }
+    public var mayHaveGaps: Bool { !scattered.isEmpty }
 
     /// Whether all that `other` has is here, in part or complete.
     public func covers(_ other: VersionLedger) -> Bool {
@@ -90,6 +95,9 @@ public struct VersionLedger: Hashable, Sendable {
                 }
         }
     }
+
+    /// An actor's share in the low half of the fingerprint.
+    func digest(of actor: ActorID) -> UInt64 { entries[actor]?.fingerprint(of: actor).low ?? 0 }
 
     // MARK: Buckets
 
@@ -132,7 +140,7 @@ public struct VersionLedger: Hashable, Sendable {
             total += part
             sums[Self.bucket(of: actor)] &+= part.low
         }
-        precondition(scattered == order.lazy.filter { self[$0]?.isScattered ?? false }.count, "the ledger counts its scattered entries")
+        precondition(scattered == order.filter { self[$0]?.isScattered ?? false }, "the ledger lists its scattered entries")
         precondition(total == fingerprint, "the ledger's fingerprint is the sum over its ranges")
         precondition(buckets.isEmpty ? total == .zero : sums == buckets, "the ledger's buckets are sums over their actors")
     }
@@ -235,8 +243,8 @@ public struct LedgerEntry: Hashable, Sendable {
     }
 
     fileprivate func fingerprint(of actor: ActorID) -> Fingerprint {
-        var total = Fingerprint.zero
-        for range in complete.ranges { total += Self.element(actor, range) }
+        var total = contiguous > 0 ? Self.element(actor, 1...contiguous) : .zero
+        for range in beyond.ranges { total += Self.element(actor, range) }
         for (version, partial) in partials {
             for range in partial.received.ranges { total += partial.element(actor, version, range) }
         }

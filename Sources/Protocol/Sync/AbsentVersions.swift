@@ -8,6 +8,9 @@ public struct AbsentVersions: Sendable {
     /// Ranges that are kept for the next start.
     static let keptRanges = 4_096
 
+    /// Actors with gaps that one sketch makes us look at. Those that are gone keep theirs for ever.
+    static let agreedActors = 256
+
     private let own: ActorID
     /// Missing here and at a peer.
     private var shared = SortedDictionary<ActorID, IntervalSet>()
@@ -24,6 +27,8 @@ public struct AbsentVersions: Sendable {
     private var stuck: [ActorVersion: UInt64] = [:]
     /// The last digest that was a peer's and our own at once.
     private var agreed: Fingerprint?
+    /// Where the next look at actors with gaps begins.
+    private var turn = 0
     /// Moves with each change.
     public private(set) var revision = 0
 
@@ -60,10 +65,20 @@ public struct AbsentVersions: Sendable {
 
     /// A peer knows the same as we of the actors in some buckets.
     mutating func agree(_ ledger: VersionLedger, where isEqual: (_ bucket: Int) -> Bool) {
-        guard ledger.mayHaveGaps else { return }
-        for actor in ledger.actors where actor != own && isEqual(VersionLedger.bucket(of: actor)) {
-            if let gaps = ledger[actor]?.gaps, !gaps.isEmpty { share(gaps, of: actor, ledger) }
+        for actor in ledger.scattered where isEqual(VersionLedger.bucket(of: actor)) { agree(on: actor, ledger) }
+    }
+
+    /// A peer knows the same as we of all actors but these, which ascend. Of many with gaps each has its turn.
+    mutating func agree(_ ledger: VersionLedger, but others: [ActorID]) {
+        for _ in 0..<min(ledger.scattered.count, Self.agreedActors) {
+            turn = (turn + 1) % ledger.scattered.count
+            let actor = ledger.scattered[turn]
+            if others[others.partitioningIndex { $0 >= actor }...].first != actor { agree(on: actor, ledger) }
         }
+    }
+
+    private mutating func agree(on actor: ActorID, _ ledger: VersionLedger) {
+        if actor != own, let gaps = ledger[actor]?.gaps, !gaps.isEmpty { share(gaps, of: actor, ledger) }
     }
 
     /// A peer has told what it knows of some actors.
@@ -126,7 +141,7 @@ public struct AbsentVersions: Sendable {
         let wasStuck = stuck
         (parts, stuck) = ([:], [:])
         guard ledger.mayHaveGaps else { return }
-        for actor in ledger.actors {
+        for actor in ledger.scattered {
             for (version, partial) in ledger[actor]?.partials ?? SortedDictionary() where !partial.missing.isEmpty {
                 let name = ActorVersion(actor, version)
                 let count = partial.received.count

@@ -3,6 +3,8 @@ struct ClientSession: Sendable {
     enum State: Sendable {
         /// We greeted; the server has not answered.
         case greeting
+        /// We answered the server's sample, for which a sketch of this width was in order. After the last such answer a state must come.
+        case comparing(width: Int, isLast: Bool)
         /// The server tells what it knows.
         case learning(PeerState, bytes: Int)
         /// A request is out: what it asks, and what is left to ask after it.
@@ -50,14 +52,14 @@ struct ClientSession: Sendable {
     var asked: [ReadRequest.Want] {
         switch state {
         case .requesting(let asked, _): asked
-        case .greeting, .learning, .holding, .auditing, .finishing: []
+        case .greeting, .comparing, .learning, .holding, .auditing, .finishing: []
         }
     }
 
     /// True while the session fetches what was found to be missing.
     var isFetching: Bool {
         switch state {
-        case .learning, .requesting, .holding: true
+        case .comparing, .learning, .requesting, .holding: true
         case .greeting, .auditing, .finishing: false
         }
     }
@@ -65,7 +67,7 @@ struct ClientSession: Sendable {
     /// True while the session could still bring something.
     var isActive: Bool {
         switch state {
-        case .greeting, .learning, .requesting, .holding, .auditing: true
+        case .greeting, .comparing, .learning, .requesting, .holding, .auditing: true
         case .finishing: false
         }
     }
@@ -76,6 +78,8 @@ struct ServedSession: Sendable {
     enum State: Sendable {
         /// The client has not greeted.
         case opened
+        /// We sent a sample and wait for a sketch. After the last one a state must follow.
+        case comparing(isLast: Bool)
         /// Nothing is asked.
         case idle
         /// The store reads; what is listed did not fit the bound of a request.
@@ -89,6 +93,15 @@ struct ServedSession: Sendable {
     var heardAt: Instant
     var decoder: FrameDecoder
     var state: State = .opened
-    /// What we knew when the client was told last.
-    var told: VersionLedger?
+    /// Actors of which we have come to know more since the client was told last, in ascending order; those of the ledger at most.
+    var untold: [ActorID] = []
+
+    mutating func changed(_ actor: ActorID) {
+        switch state {
+        case .opened, .comparing: break
+        case .idle, .reading, .examining:
+            let index = untold.partitioningIndex { $0 >= actor }
+            if index == untold.count || untold[index] != actor { untold.insert(actor, at: index) }
+        }
+    }
 }

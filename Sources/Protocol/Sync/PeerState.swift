@@ -68,15 +68,8 @@ extension VersionLedger {
         return state
     }
 
-    /// What we know now of the actors of which we know something else than `earlier`.
-    func state(since earlier: VersionLedger) -> PeerState {
-        guard fingerprint != earlier.fingerprint else { return PeerState() }
-        var state = PeerState()
-        for actor in actors {
-            if let entry = self[actor], entry != earlier[actor] { state.actors.append(entry.state(of: actor)) }
-        }
-        return state
-    }
+    /// What we know of these actors, which ascend.
+    func state(of actors: [ActorID]) -> PeerState { PeerState(actors: actors.compactMap { self[$0]?.state(of: $0) }) }
 
     /// What the peer has and we have not, ascending by actor. Costs nothing for actors of which we have everything.
     func needs(comparedTo peer: PeerState) -> [ActorNeeds] {

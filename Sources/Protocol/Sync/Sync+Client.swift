@@ -10,17 +10,21 @@ extension Sync {
         switch (own[index].state, content) {
         case (.finishing, _):
             return
-        case (.greeting, .equal):
+        case (.greeting, .equal), (.comparing, .equal):
             isLevel(with: own[index].server.actor)
             book.forget(own[index].server.actor)
             conclude(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .refusal(let refusal)), (.learning, .refusal(let refusal)), (.requesting, .refusal(let refusal)),
-            (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)):
+            (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)):
             outputs.append(.measure(.syncRefused(by: own[index].server.actor)))
             // A server that names a wild time is not left alone for ever.
             let rest = min(max(refusal.retryAfter, .milliseconds(1)), configuration.maximumInterval * 2)
             finish(at: index, restFor: rest, now: now, into: &outputs)
-        case (.greeting, .state(let part)):
+        case (.greeting, .sample(let sample, let actors)):
+            answer(sample, actors: actors, failed: 0, at: index, ledger: context.ledger, into: &outputs)
+        case (.comparing(let width, isLast: false), .sample(let sample, let actors)):
+            answer(sample, actors: actors, failed: width, at: index, ledger: context.ledger, into: &outputs)
+        case (.greeting, .state(let part)), (.comparing, .state(let part)):
             try learn(part, known: PeerState(), bytes: frame.remaining, at: index, now: now, context: context, into: &outputs)
         case (.learning(let known, let bytes), .state(let part)):
             try learn(part, known: known, bytes: bytes + frame.remaining, at: index, now: now, context: context, into: &outputs)
@@ -66,7 +70,9 @@ extension Sync {
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
-            (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .rows):
+            (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .rows), (.comparing, _),
+            (_, .sample),
+            (_, .sketch):
             throw MalformedInput("a frame that is out of place")
         }
     }

@@ -1,7 +1,7 @@
 /// The server's side of a session.
 extension Sync {
     /// Bytes that are collected before they are written to the session.
-    private static let writeBytes = 256 * 1_024
+    static let writeBytes = 256 * 1_024
     /// More than a frame has beside the body of its chunk.
     private static let chunkOverhead = 128
 
@@ -33,11 +33,12 @@ extension Sync {
         }
         switch (served[index].state, content) {
         case (.opened, .greeting(let greeting)):
-            served[index].state = .idle
-            served[index].told = context.ledger
-            answer(greeting, to: served[index].id, ledger: context.ledger, into: &outputs)
+            answer(greeting, isFirst: true, at: index, ledger: context.ledger, into: &outputs)
             // The client told us its digest: it may have something for us, too.
             if greeting.actor != actor { heard(greeting.fingerprint, from: greeting.actor, now: now, into: &outputs) }
+        case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, ledger: context.ledger, into: &outputs)
+        case (.comparing(let isLast), .sketch(let sketch)):
+            answer(sketch, isLast: isLast, at: index, ledger: context.ledger, into: &outputs)
         case (.idle, .request(let request)) where request.audit != nil:
             guard case .examine(let question)? = request.audit else { throw MalformedInput("a task that is for no peer") }
             served[index].state = .examining
@@ -51,34 +52,10 @@ extension Sync {
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
         case (.reading, .request), (.examining, .request):
             throw MalformedInput("a request before the last one was answered")
-        case (.opened, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal), (_, .refusal),
-            (_, .state), (_, .chunk),
-            (_, .empties), (_, .end), (_, .rows):
+        case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
+            (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch):
             throw MalformedInput("a frame that is out of place")
         }
-    }
-
-    private mutating func answer(_ greeting: SyncFrame.Greeting, to id: SessionID, ledger: VersionLedger, into outputs: inout [Output]) {
-        var writer = envelope.writer()
-        guard greeting.fingerprint != ledger.fingerprint else {
-            SyncFrame.equal.write(to: &writer)
-            write(writer, to: id, into: &outputs)
-            return
-        }
-        let bits = greeting.buckets.count.trailingZeroBitCount
-        let ours = ledger.bucketDigests(bits: bits)
-        let shift = VersionLedger.bucketBits - bits
-        absent.agree(ledger) { ours[$0 >> shift] == greeting.buckets[$0 >> shift] }
-        let state = ledger.state { ours[$0 >> shift] != greeting.buckets[$0 >> shift] }
-        let frameBytes = chaos.point(.stateSplit) ? 64 : configuration.stateFrameBytes
-        for frame in SyncFrame.StateFrame.frames(of: state, fingerprint: ledger.fingerprint, bytes: frameBytes) {
-            frame.write(to: &writer)
-            if writer.count >= Self.writeBytes {
-                write(writer, to: id, into: &outputs)
-                writer = ByteWriter()
-            }
-        }
-        if writer.count > 0 { write(writer, to: id, into: &outputs) }
     }
 
     /// The part of a want that we can know anything of; nil when there is none.
@@ -93,9 +70,8 @@ extension Sync {
 
     /// What became known here since the client was told last: what was left out of an answer may have been overwritten by it.
     private mutating func news(at index: Int, _ ledger: VersionLedger) -> SyncFrame.StateFrame? {
-        defer { served[index].told = ledger }
-        guard let told = served[index].told else { return nil }
-        let state = ledger.state(since: told)
+        let state = ledger.state(of: served[index].untold)
+        served[index].untold = []
         return state.actors.isEmpty ? nil : SyncFrame.StateFrame(fingerprint: ledger.fingerprint, isLast: true, state: state)
     }
 

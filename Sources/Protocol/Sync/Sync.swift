@@ -2,12 +2,12 @@
 /// partition, a long absence.
 ///
 /// Digests that ride on probes tell which peers may have something (`DigestBook`). With one of those at a time a session is
-/// opened: the client greets with digests of buckets of actors, the server answers with its state of the actors in buckets
-/// that differ, the client asks for what it lacks in bounded requests, newest first (`SyncNeeds`), and hands what comes to
+/// opened: the two find the actors in which they differ (`Sketch`, or digests of buckets of actors), the server tells its state of
+/// those, the client asks for what it lacks in bounded requests, newest first (`SyncNeeds`), and hands what comes to
 /// the queue before the store like any other chunk. A session that breaks loses nothing: what was applied is known, what was
 /// not will be asked for again.
 ///
-/// Source: anti-entropy after Demers et al., 1987; heads and gaps as in Corrosion; digests by bucket instead of a full vector
+/// Source: anti-entropy after Demers et al., 1987; heads and gaps as in Corrosion; sketches and buckets instead of a full vector
 /// are our deviation, because the cost should follow what differs.
 public struct Sync: ~Copyable {
     /// The deadlines of sync.
@@ -77,6 +77,7 @@ public struct Sync: ~Copyable {
     var chaos: Chaos
     var book: DigestBook
     var absent: AbsentVersions
+    var sketcher = Sketcher()
     var own: [ClientSession] = []
     var served: [ServedSession] = []
     var landing: [Landing] = []
@@ -248,7 +249,7 @@ public struct Sync: ~Copyable {
             round.pause = isFruitless ? min(round.pause * 2, configuration.maximumInterval) : configuration.minimumInterval
             round.lastFingerprint = context.ledger.fingerprint
             round.lastOpened = now
-            open(server, now: now, ledger: context.ledger, into: &outputs)
+            open(server, now: now, context: context, into: &outputs)
         }
         let isDifferent = !book.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
         let pause = isDifferent ? round.pause : configuration.maximumInterval
@@ -278,16 +279,16 @@ public struct Sync: ~Copyable {
         return member
     }
 
-    private mutating func open(_ server: MemberRecord, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
+    private mutating func open(_ server: MemberRecord, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let id = SessionID(.node, nextNumber)
         nextNumber += 1
         let decoder = FrameDecoder(cluster: envelope.cluster, limit: limits.messageBytes)
         let isAskedAgain = lacking.wasAsked(server.actor, now: now)
         own.append(ClientSession(id: id, server: server, openedAt: now, heardAt: now, isAskedAgain: isAskedAgain, decoder: decoder))
         outputs.append(.openSession(id, to: server.address))
-        let buckets = ledger.bucketDigests(bits: ledger.suitableBucketBits)
-        var writer = envelope.writer(capacity: 48 + 8 * buckets.count)
-        SyncFrame.greeting(.init(actor: actor, fingerprint: ledger.fingerprint, buckets: buckets)).write(to: &writer)
+        let greeting = greeting(for: server.actor, context: context)
+        var writer = envelope.writer(capacity: 48 + 8 * greeting.buckets.count)
+        SyncFrame.greeting(greeting).write(to: &writer)
         write(writer, to: id, into: &outputs)
         outputs.append(.schedule(.session(id), at: now + patience(with: id)))
     }

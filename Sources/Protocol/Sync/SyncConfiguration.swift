@@ -1,5 +1,15 @@
 /// How nodes compare what they know and fetch what they lack.
 public struct SyncConfiguration: Hashable, Sendable {
+    /// How the sessions that a node opens find the actors in which two ledgers differ.
+    public enum Comparison: UInt8, Hashable, Sendable, CaseIterable {
+        /// By a sketch whose size follows the difference, with members that can; by buckets with the others.
+        case sketches
+        /// The baseline: by the digests of up to 256 buckets, and the state of all actors in those that differ.
+        case buckets
+    }
+
+    /// Whatever it is, a node serves sessions of both kinds.
+    public var comparison: Comparison = .sketches
     /// The pause between rounds while peers are known to have something else than we do.
     public var minimumInterval: Duration = .seconds(1)
     /// The pause that it grows to, doubling, while digests agree or rounds bring nothing.

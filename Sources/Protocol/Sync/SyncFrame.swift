@@ -10,6 +10,8 @@ enum SyncFrame {
         case empties = 7
         case end = 8
         case rows = 9
+        case sample = 10
+        case sketch = 11
     }
 
     /// Client: who asks, and the digest of what it knows.
@@ -32,12 +34,18 @@ enum SyncFrame {
 
     /// Server: its rows, where they differ from what an audit has found at the client. The end of the answer follows.
     case rows(AuditAnswer)
+    /// Server: we know of so many actors, and too much to tell it all; send a sketch.
+    case sample(BucketSample, actors: Int)
+    /// Client: what it knows, in as many cells as the sample made it think necessary.
+    case sketch(Sketch)
 
     struct Greeting: Hashable, Sendable {
         var actor: ActorID
         var fingerprint: Fingerprint
         /// Digests of `1 << n` buckets of actors, n from 0 to 8.
         var buckets: [UInt64]
+        /// A coarse one, from a client that would send a sketch.
+        var sample: BucketSample?
     }
 
     struct Refusal: Hashable, Sendable {
@@ -63,6 +71,8 @@ enum SyncFrame {
     static let listLimit = 65_536
     /// Stands before what an audit asks, behind the wanted versions of a request, of which there are none then.
     private static let auditMark: UInt8 = 0xA7
+    /// Stands before the sample in a greeting.
+    fileprivate static let sampleMark: UInt8 = 0x5C
     /// Stands before the news in the last frame of an answer.
     private static let newsMark: UInt8 = 1
     /// Ranges of one set of intervals are refused beyond this.
@@ -99,6 +109,10 @@ enum SyncFrame {
             guard !reader.isAtEnd, try reader.readByte() == newsMark else { return .end(remaining: remaining) }
             return .end(remaining: remaining, news: try StateFrame(from: &reader))
         case .rows: return .rows(try reader.readAuditAnswer())
+        case .sample:
+            let actors = try reader.readCount(limit: Int(Int32.max), of: "actors of a ledger")
+            return .sample(try BucketSample(fineFrom: &reader), actors: actors)
+        case .sketch: return .sketch(try Sketch(from: &reader))
         case nil: return nil
         }
     }
@@ -145,6 +159,13 @@ enum SyncFrame {
         case .rows(let answer):
             body.write(Kind.rows.rawValue)
             body.write(answer)
+        case .sample(let sample, let actors):
+            body.write(Kind.sample.rawValue)
+            body.writeVarint(UInt64(actors))
+            sample.write(to: &body)
+        case .sketch(let sketch):
+            body.write(Kind.sketch.rawValue)
+            sketch.write(to: &body)
         }
         writer.writeBytes(body.bytes)
     }
@@ -158,6 +179,7 @@ extension SyncFrame.Greeting {
         guard bits <= VersionLedger.bucketBits else { throw MalformedInput("\(bits) bits of buckets, at most \(VersionLedger.bucketBits)") }
         buckets = []
         for _ in 0..<(1 << bits) { buckets.append(try reader.readUInt64()) }
+        if !reader.isAtEnd, try reader.readByte() == SyncFrame.sampleMark { sample = try BucketSample(coarseFrom: &reader) }
     }
 
     fileprivate func write(to writer: inout ByteWriter) {
@@ -165,6 +187,9 @@ extension SyncFrame.Greeting {
         writer.write(fingerprint)
         writer.write(UInt8(buckets.count.trailingZeroBitCount))
         for digest in buckets { writer.write(digest) }
+        guard let sample else { return }
+        writer.write(SyncFrame.sampleMark)
+        sample.write(to: &writer)
     }
 }
 

@@ -155,6 +155,14 @@ struct NodeKey: Sendable {
         duration("sync.session_limit", \.sync.sessionLimit),
         duration("sync.audit_interval", \.sync.auditInterval),
         duration("sync.retry_after", \.sync.retryAfter),
+        NodeKey(name: "sync.comparison", example: "\"sketches\" or \"buckets\"") { value, settings in
+            guard case .string(let text) = value, let kind = SyncConfiguration.Comparison.allCases.first(where: { "\($0)" == text })
+            else { return false }
+            settings.sync.comparison = kind
+            return true
+        } text: {
+            "\"\($0.sync.comparison)\""
+        },
     ]
 
     private static let limits: [NodeKey] = [

@@ -92,6 +92,7 @@ enum EventLogSamples {
         configuration.broadcast.kind = .flood
         configuration.broadcast.hopLimit = far
         configuration.sync.rangeVersions = far
+        configuration.sync.comparison = .buckets
         configuration.limits.pendingChunks = 0
         var ledger = VersionLedger()
         ledger.apply(.completed(Sample.actor(1), versions: 1...400))

@@ -49,7 +49,7 @@ import Testing
         #expect(Mirror(reflecting: EventLogSamples.header.configuration).children.count == 16)
         #expect(Mirror(reflecting: MembershipConfiguration()).children.count == 14 + 7 + 1)
         #expect(Mirror(reflecting: BroadcastConfiguration()).children.count == 1 + 4 + 3 + 1)
-        #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 3 + 1)
+        #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 3 + 2)
         #expect(Mirror(reflecting: Limits()).children.count == 22)
     }
 

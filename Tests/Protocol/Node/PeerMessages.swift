@@ -168,7 +168,8 @@ struct PeerMessages {
         var writer = envelope(.sync).writer()
         if !choices.one(in: 4) {
             let buckets = (0..<(1 << choices.below(4))).map { _ in choices.counter() }
-            SyncFrame.greeting(.init(actor: actor(), fingerprint: fingerprint(), buckets: buckets)).write(to: &writer)
+            let sample = choices.one(in: 2) ? BucketSample.coarse(of: ledger()) : nil
+            SyncFrame.greeting(.init(actor: actor(), fingerprint: fingerprint(), buckets: buckets, sample: sample)).write(to: &writer)
         }
         for _ in 0..<choices.below(4) { frame().write(to: &writer) }
         send(writer.bytes, of: session, to: target)
@@ -195,7 +196,7 @@ struct PeerMessages {
     }
 
     private mutating func frame() -> SyncFrame {
-        switch choices.below(9) {
+        switch choices.below(11) {
         case 0: .equal
         case 1: .refusal(.init(reason: choices.one(in: 2) ? .busy : .storeFailed, retryAfter: .milliseconds(Int64(choices.below(256)))))
         case 2: .state(state())
@@ -203,8 +204,16 @@ struct PeerMessages {
         case 4, 5: .chunk(chunk())
         case 6: .empties((0..<choices.below(4)).map { _ in EmptyVersions(actor: actor(), versions: versions()) })
         case 7: .end(remaining: wants(), news: choices.one(in: 2) ? state() : nil)
+        case 8: .sample(.fine(of: ledger()), actors: Int(min(choices.counter(), UInt64(Int32.max))))
+        case 9: .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)))
         default: .rows(AuditAnswer())
         }
+    }
+
+    private mutating func ledger() -> VersionLedger {
+        var ledger = VersionLedger()
+        for _ in 0..<choices.below(4) { ledger.apply(.completed(actor(), versions: versions())) }
+        return ledger
     }
 
     private mutating func state() -> SyncFrame.StateFrame {

@@ -112,6 +112,10 @@ import Testing
         errand.write(.errand, by: Sample.actor(2), versions)
         let request = ReadRequest(
             wants: [.versions(actor, 5...10), .sequences(actor, version: 400, IntervalSet(0...4))], byteLimit: 1 << 20)
+        var ledger = VersionLedger()
+        ledger.apply(.completed(actor, versions: 1...400))
+        let sampled = SyncFrame.Greeting(
+            actor: Sample.actor(2), fingerprint: ledger.fingerprint, buckets: [ledger.fingerprint.low], sample: .coarse(of: ledger))
         return [
             "envelope": broadcast.writer().bytes,
             "chunk": chunk.bytes,
@@ -128,6 +132,9 @@ import Testing
             "broadcast-errand": errand.bytes,
             "sync-greeting": frame(
                 .greeting(.init(actor: Sample.actor(2), fingerprint: .zero, buckets: [0, 0])), Envelope(cluster: 7, kind: .sync).writer()),
+            "sync-greeting-sample": frame(.greeting(sampled)),
+            "sync-sample": frame(.sample(.fine(of: ledger), actors: 1)),
+            "sync-sketch": frame(.sketch(Sketch(of: ledger, width: 2))),
             "sync-state": frame(state),
             "sync-request": frame(.request(request)),
             "sync-empties": frame(.empties([EmptyVersions(actor: actor, versions: 5...10)])),

@@ -116,6 +116,7 @@ import Testing
         var answer = AuditAnswer()
         answer.ranges = [AuditAnswer.Range(index: 1, rows: [row], isCut: true)]
         answer.rows = [row]
+        let ledger = SyncPair.ledger(actors: 9)
         return [
             .greeting(.init(actor: Sample.actor(4), fingerprint: fingerprint, buckets: [1, 2, 3, .max])),
             .equal,
@@ -135,6 +136,9 @@ import Testing
                     state: PeerState(actors: [ActorState(actor: Sample.actor(3), head: 8)]))),
             .request(ReadRequest(audit: .examine(question))),
             .rows(answer),
+            .greeting(.init(actor: Sample.actor(4), fingerprint: fingerprint, buckets: [2], sample: .coarse(of: ledger))),
+            .sample(.fine(of: ledger), actors: 300),
+            .sketch(Sketch(of: ledger, width: 2)),
         ]
     }()
 
@@ -177,8 +181,9 @@ import Testing
     func cuts() throws {
         for frame in Self.samples {
             let bytes = try Self.body(frame)
-            // Two frames grew: they may end where they did before.
+            // Three frames grew: they may end where they did before.
             var earlier: Int?
+            if case .greeting(let greeting) = frame, greeting.sample != nil { earlier = bytes.count - 9 }
             if case .end(let remaining, _) = frame { earlier = try Self.body(.end(remaining: remaining)).count - 1 }
             if case .request(let request) = frame, request.audit != nil {
                 earlier = try Self.body(.request(ReadRequest(wants: [], byteLimit: request.byteLimit))).count

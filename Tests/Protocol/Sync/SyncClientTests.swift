@@ -339,7 +339,7 @@ import Testing
             switch name {
             case "greeting":
                 id = try #require(harness.openSession(with: 1, digest: theirs))
-                isAllowed = [1, 2, 3].contains(index)
+                isAllowed = [1, 2, 3, 13].contains(index)
             case "learning":
                 id = try #require(harness.openSession(with: 1, digest: theirs))
                 harness.receive(id, state([ActorState(actor: Sample.actor(9), head: 1)], isLast: false), isFirst: true)

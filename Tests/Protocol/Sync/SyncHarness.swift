@@ -24,6 +24,9 @@ final class SyncHarness {
         sync.checkInvariants()
     }
 
+    /// As the node does when the store has answered.
+    func apply(_ change: LedgerChange) { sync.apply(change, to: &context.ledger) }
+
     func advance(_ duration: Duration) { now = now + duration }
 
     /// Lets rounds pass until a session is opened, and returns it.
@@ -65,6 +68,9 @@ final class SyncHarness {
     var opened: [(id: SessionID, to: Address)] {
         outputs.compactMap { if case .openSession(let id, let address) = $0 { (id, address) } else { nil } }
     }
+
+    /// All that was written.
+    var bytes: [UInt8] { outputs.flatMap { if case .write(_, let bytes) = $0 { bytes } else { [UInt8]() } } }
 
     /// The frames that were written, first envelopes aside.
     func written(isFirst: Bool) throws -> [SyncFrame] {

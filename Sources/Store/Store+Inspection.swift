@@ -4,7 +4,9 @@ import PatinaProtocol
 extension Store {
     /// The replicated tables, and their columns outside of the key as `table.column`.
     public var tableAndColumnNames: [String] {
-        catalog.tables.flatMap { table in [table.name] + table.columns.map { "\(table.name).\($0.name)" } }
+        catalog.tables.filter { $0.name != PauseSwitches.table }.flatMap { table in
+            [table.name] + table.columns.map { "\(table.name).\($0.name)" }
+        }
     }
 
     /// What schema files or other nodes say is dropped, and what is not here; named as in `tableAndColumnNames`. What others write to it

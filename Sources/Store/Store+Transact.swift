@@ -200,6 +200,7 @@ extension Store {
                 try flushAtOnce(next, chunkBytes: chunkBytes, &outcome)
             }
             context.setCapturing(true)
+            if !pauses.thrown.isEmpty { PauseMark.add(to: &outcome.chunks, of: pauses.thrown) }
         }
         context.isFlushed = true
         return outcome

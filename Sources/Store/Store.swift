@@ -39,6 +39,7 @@ public final class Store {
     /// What those versions need, as far as they were looked at since the start or the last change of the schema.
     var waitingReasons = WaitingReasons()
     var separatePieces = SeparatePieces()
+    @exclusivity(unchecked) var pauses = PauseState()
     /// Bytes of all chunks that are buffered.
     var buffered = BufferedBytes()
     /// The persisted members, in ascending order of actor; nil while they are not known.
@@ -170,6 +171,7 @@ public final class Store {
             try history.reload(connection)
             renumberedTables = try adoptNewRowNumbers()
             try restoreGuards()
+            try openPauses()
             problems += try triggersOfOthers()
             notes += try UnsentRows.send(self)
         } catch {
@@ -237,7 +239,8 @@ public final class Store {
         do throws(StoreError) {
             try checkUsable()
             switch operation {
-            case .apply(let chunks, let empties): return try apply(chunks, empties)
+            case .apply(let chunks, let empties):
+                return try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
             case .read(let request):
                 if case .repair(let table, let present, let row)? = request.audit {
                     return .audited(try repair(table, present: present, row))
@@ -376,6 +379,7 @@ public final class Store {
         connection.dropStatements()
         catalog = try Catalog.load(from: connection)
         clocks.noteTombstones()
+        if isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)
         try settleTriggers()
         // Now, should the pages have been replaced under the readers; and again after a commit.

@@ -16,7 +16,7 @@ COMMANDS = [
     [], ["agent"], ["query"], ["exec"], ["cluster"], ["cluster", "members"], ["backup"], ["restore"], ["tls"], ["tls", "ca"],
     ["tls", "ca", "generate"],
     ["tls", "server"], ["tls", "server", "generate"], ["tls", "client"], ["tls", "client", "generate"], ["sim"], ["sim", "run"], ["dev"],
-    ["dev", "cluster"], ["dev", "demo"],
+    ["dev", "cluster"], ["dev", "demo"], ["table"], ["table", "pause"], ["table", "resume"], ["table", "list"],
 ]
 
 

@@ -36,6 +36,7 @@ import files  # noqa: E402
 import health  # noqa: E402
 import live  # noqa: E402
 import misfortunes  # noqa: E402
+import pauses  # noqa: E402
 import proxies  # noqa: E402
 import quick_starts  # noqa: E402
 import readers  # noqa: E402
@@ -61,6 +62,7 @@ MODULES = [
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
+    pauses,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

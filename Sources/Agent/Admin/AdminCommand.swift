@@ -19,6 +19,7 @@ public enum AdminCommand: Hashable, Sendable {
     /// The whole database, without its identity; the answer is described at `AdminSnapshots`.
     case snapshot
     case service(ServiceOrder)
+    case table(TableOrder)
     case setLogFilter(String)
     case resetLogFilter
 
@@ -77,6 +78,11 @@ public enum AdminCommand: Hashable, Sendable {
                 throw Malformed(description: "\(name.replacing(".", with: " ")) is no known command, or lacks something")
             }
             self = .service(order)
+        case (let name, let content) where name.hasPrefix("Table."):
+            guard let order = TableOrder(tag: String(name.dropFirst(6)), content) else {
+                throw Malformed(description: "Table takes \"List\", or Pause or Resume with a name, and wait_secs from 0 to 50")
+            }
+            self = .table(order)
         case ("Log.Reset", .null): self = .resetLogFilter
         case ("Log.Set", let arguments):
             guard let filter = arguments["filter"]?.string else {
@@ -111,6 +117,7 @@ public enum AdminCommand: Hashable, Sendable {
             case .checkBookkeeping: .members(("Sync", .string("CheckBookieConsistency")))
             case .snapshot: .string("Snapshot")
             case .service(let order): .members(("Service", order.json))
+            case .table(let order): .members(("Table", order.json))
             case .setLogFilter(let filter): .members(("Log", .members(("Set", .members(("filter", .string(filter)))))))
             case .resetLogFilter: .members(("Log", .string("Reset")))
             }

@@ -65,6 +65,7 @@ struct AdminService: Sendable {
                 ("only_in_memory_actors", .array([])), ("only_in_db_actors", .array([])))
             return [.json(report), isConsistent ? .success : .failure("the node believes in other versions than its database: restart it")]
         case .service(let order): return await perform(order)
+        case .table(let order): return await order.answer(by: backend)
         case .snapshot:
             // The socket, which has the connection, sends it itself.
             return [.failure("this agent sends no snapshots")]

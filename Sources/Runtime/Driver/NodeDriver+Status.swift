@@ -57,7 +57,8 @@ extension NodeDriver {
         status?.lag99 = watch.lag99(now: .now)
         status?.counters = watch.counters
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
-        status?.problems = watch.problems(sight)
+        let paused = running?.writer.pauseProblems ?? []
+        status?.problems = paused + watch.problems(sight)
         return status
     }
 }

@@ -401,7 +401,7 @@ extension RuntimeConfiguration {
         var configuration = NodeConfiguration(
             actor: opened.actor, address: address, generation: opened.generation, cluster: cluster, bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        configuration.attributes = attributes.with(opened.life, former: opened.former)
+        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: .pauses)
         return configuration
     }
 }

@@ -28,4 +28,5 @@ extension WriterThread {
     var waitingVersions: Int { state.withLock { $0.waitingVersions } }
     var waitingReason: String? { state.withLock { $0.waitingReason } }
     var heldValues: Int { state.withLock { $0.heldValues } }
+    var pauseProblems: [String] { state.withLock { $0.pauseProblems } }
 }

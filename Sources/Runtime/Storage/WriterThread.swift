@@ -27,6 +27,7 @@ final class WriterThread: Sendable {
         var waitingReason: String?
         /// Values and rows that no table takes as they are.
         var heldValues = 0
+        var pauseProblems: [String] = []
     }
 
     private enum Turn: Sendable {
@@ -144,13 +145,9 @@ final class WriterThread: Sendable {
         var log = LogGrowth()
         var pausedUntil: Instant?
         var nextLook = Instant.zero
-        var (waitingVersions, heldValues, reason) = (0, 0, nil as String?)
+        var waiting = WaitingWatch()
         while true {
-            // After a start it is known how many wait before it is known for what.
-            if store.waitingVersions != waitingVersions || store.heldValues != heldValues || store.waitingReason != reason {
-                (waitingVersions, heldValues, reason) = (store.waitingVersions, store.heldValues, store.waitingReason)
-                state.withLock { [reason] in ($0.waitingVersions, $0.waitingReason, $0.heldValues) = (waitingVersions, reason, heldValues) }
-            }
+            waiting.look(at: store, for: self)
             if store.failure == nil, store.needsUpkeep { plan.needsUpkeep() }
             if Instant.now >= nextLook { nextLook = look(store) }
             switch nextTurn(plan, notBefore: pausedUntil, nextLook) {

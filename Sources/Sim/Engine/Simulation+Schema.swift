@@ -43,9 +43,10 @@ extension Simulation {
 
     /// Lets the store do a step of what it does by itself, once it is its turn.
     func scheduleUpkeep(of host: Host) {
-        guard let process = host.process, process.store.needsUpkeep, !host.isUpkeepScheduled else { return }
+        guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isUpkeepScheduled else { return }
         host.isUpkeepScheduled = true
-        heap.push(.storeUpkeep(host: host.index, life: host.life), at: write(at: host).nanoseconds)
+        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionLook
+        heap.push(.storeUpkeep(host: host.index, life: host.life), at: turn.nanoseconds)
     }
 
     package func storeUpkeep(at host: Host, life: Int) {

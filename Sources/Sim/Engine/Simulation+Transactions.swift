@@ -88,7 +88,7 @@ extension Simulation {
         }
     }
 
-    private func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
+    func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
         trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         guard let version = outcome.version else { return }
@@ -98,6 +98,7 @@ extension Simulation {
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
         noteForOracle(outcome.chunks, version: version, by: host)
+        noteForPauses(rows, version: version, by: host)
         if host.disk != nil {
             let actor = process.store.actor
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)

@@ -37,6 +37,7 @@ public final class Simulation {
     package var sharedIdentities: Set<ActorID> = []
     /// What faults did to machines; what they did to the network it knows itself.
     var strikes = StrikeMarks()
+    var pausedTables: [OperatorPause] = []
     /// Copies of disks for faults that put them back, by the mark of the fault and by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
@@ -196,7 +197,9 @@ public final class Simulation {
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
-        case .look: look()
+        case .look:
+            resumeTables()
+            look()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
         case .subscriptionTurn(let host, let life): subscriptionTurn(at: hosts[host], life: life)
         case .sample: sample()

@@ -12,7 +12,7 @@ package enum ReportMetrics {
     /// What the simulator alone counts: connections and queues are the kernel's and QUIC's in a live run.
     package static let onlySimulated: Set<String> = [
         "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
-        "network.sessions", "transactions.waiting",
+        "network.sessions", "transactions.waiting", "tables.merged_while_paused",
     ]
 
     package static let distributions = [propagation, undisturbed, coverage, confirmation, catchUp, detection]
@@ -55,6 +55,9 @@ package enum ReportMetrics {
         MetricDefinition("audit.rows", "rows that a node compared with those of another one") { Double($0.auditedRows) },
         MetricDefinition("audit.mended", "rows that were as at most other nodes only after an audit") { Double($0.mendedRows) },
         MetricDefinition("audit.open", "rows that differ, and about which an audit could not decide") { Double($0.openRows) },
+        MetricDefinition("tables.merged_while_paused", "times that a node merged what another had written during a `table-pause`") {
+            Double($0.mergedWhilePaused)
+        },
     ]
 
     private static let network: [MetricDefinition<RunMetrics>] = [

@@ -29,6 +29,8 @@ package struct RunMetrics {
     package var auditedRows: UInt64 = 0
     package var mendedRows: UInt64 = 0
     package var openRows: UInt64 = 0
+    /// Times that a node merged a version which had to wait for a pause.
+    package var mergedWhilePaused: UInt64 = 0
     /// What all nodes together have measured.
     package private(set) var nodes = NodeCounters()
     /// How often chaos struck, by point.

@@ -97,6 +97,7 @@ extension ScenarioReader {
 
     /// What single tables cannot know: that regions, nodes and faults exist, and that checks have time to come true.
     func validate(_ scenario: Scenario) throws(ScenarioError) {
+        try validatePauses(of: scenario)
         for (index, rule) in scenario.links.enumerated() {
             try validate(rule.from, in: scenario, at: [.key("link"), .index(index), .key("from")])
             try validate(rule.to, in: scenario, at: [.key("link"), .index(index), .key("to")])

@@ -25,7 +25,8 @@ struct RowAuditor {
     /// The next rows behind a place; nil behind the last table.
     private func survey(after place: AuditPlace) throws(StoreError) -> AuditSurvey? {
         // By name, because every node numbers its tables otherwise.
-        let tables = clocks.catalog.tables.sorted { folded($0.name) < folded($1.name) }
+        let paused = try pausedNames()
+        let tables = clocks.catalog.tables.filter { !paused.contains(folded($0.name)) }.sorted { folded($0.name) < folded($1.name) }
         guard let table = tables.first(where: { place.key == nil ? folded($0.name) > place.table : folded($0.name) >= place.table }) else {
             return nil
         }
@@ -48,7 +49,9 @@ struct RowAuditor {
 
     private func examine(_ question: AuditQuestion, byteLimit: Int) throws(StoreError) -> AuditAnswer {
         var answer = AuditAnswer()
-        guard let table = clocks.catalog.table(named: question.table) else { return answer }
+        guard let table = clocks.catalog.table(named: question.table), try !pausedNames().contains(folded(table.name)) else {
+            return answer
+        }
         let audited = AuditedTable(table)
         guard audited.shape == question.shape else { return answer }
         var bytes = 0
@@ -82,6 +85,9 @@ struct RowAuditor {
         }
         return answer
     }
+
+    /// Their rows differ on purpose.
+    private func pausedNames() throws(StoreError) -> [String] { try PauseSwitches.read(connection, clocks.catalog).map(\.table) }
 
     // MARK: Rows
 

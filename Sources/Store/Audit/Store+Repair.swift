@@ -6,6 +6,7 @@ extension Store {
     /// - Returns: `repaired`, `outdated`, or `unproven` where this node has lost what would tell whether the others are right.
     func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow) throws(StoreError) -> AuditResult {
         guard let table = catalog.table(named: tableName) else { return .repaired("there is no table \(tableName)") }
+        if table.isPaused || pauses.resumed.contains(folded(table.name)) { return .outdated }
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the table cannot have the key") }
         let audited = AuditedTable(table)
         var isOutdated = false

@@ -86,7 +86,7 @@ package final class EvaluationConnection {
         while try names.step() { known.append(names.text(0)) }
         let listing = try SchemaListing(connection)
         var followed: [QueryTable] = []
-        for name in known + ["__patina_members"] {
+        for name in known + ["__patina_members"] where name != PauseSwitches.table {
             guard let shape = try listing.shape(of: name) else { continue }
             followed.append(table(shape))
         }

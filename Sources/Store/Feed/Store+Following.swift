@@ -11,7 +11,7 @@ extension Store {
         recorder.keepsHistory = history.floor != nil
         // A history has every table, those to come included.
         let names = Set(recorder.feed.tables).union(recorder.keepsHistory ? catalog.tables.map(\.name) : [])
-        for name in names.sorted() {
+        for name in names.sorted() where name != PauseSwitches.table {
             guard let shape = try connection.shape(of: name) else { continue }
             followed.append(try following(shape))
         }

@@ -100,15 +100,16 @@ extension Catalog {
     /// Among so few tables a name is found sooner by its bytes than by its hash.
     private static let comparedTables = 8
 
-    /// The table of a chunk, if it is the only one and ours.
+    /// The table of a chunk, if it is the only one, ours, and not paused.
     func onlyTable(of chunk: Chunk) -> Table? {
-        chunk.body.withUnsafeBytes { body in
+        let table = chunk.body.withUnsafeBytes { body -> Table? in
             var cursor = ByteCursor(body)
             guard cursor.byte() == ChangesetCodec.format, cursor.varint() == 1 else { return nil }
             if tables.count <= Self.comparedTables { return tables.first { cursor.begins(with: $0.wireName) } }
             guard let size = cursor.varint(), let name = cursor.take(size) else { return nil }
-            return table(named: String(decoding: body[name], as: UTF8.self))
+            return self.table(named: String(decoding: body[name], as: UTF8.self))
         }
+        return table?.isPaused == false ? table : nil
     }
 }
 

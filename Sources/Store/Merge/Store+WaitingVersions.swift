@@ -4,7 +4,7 @@ import PatinaProtocol
 /// here: sync does not bring them again, and others can have them from us, byte for byte. What they wait for is a table or column that
 /// we do not have yet, or the cells of one that the peer which they came from has dropped and we have not.
 extension Store {
-    /// Versions that wait for the schema, or for cells that a peer had dropped.
+    /// Versions that wait for the schema, for cells that a peer had dropped, or for a paused table.
     public var waitingVersions: Int { waiting.versions }
     /// Bytes of their chunks.
     public var waitingBytes: Int { waiting.bytes }
@@ -56,8 +56,8 @@ extension Store {
     /// The versions are complete, or empty.
     func stopWaiting(_ site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
         guard waiting.versions > 0 else { return }
-        try SchemaBookkeeping.deleteWaiting(connection, site: site, versions)
-        waiting = try SchemaBookkeeping.readWaitingTotals(connection)
+        let gone = try SchemaBookkeeping.deleteWaiting(connection, site: site, versions)
+        waiting = WaitingTotals(versions: waiting.versions - gone.versions, bytes: waiting.bytes - gone.bytes)
     }
 
     /// Remembers what a version that has just been merged lacks, so that it is not served as if it were whole. What we had not heard of
@@ -136,7 +136,7 @@ struct WaitingReasons: Hashable {
     private(set) var text: String?
 
     mutating func note(_ reason: String) {
-        guard !reasons.contains(reason) else { return }
+        guard !reasons.contains(reason), !reason.hasPrefix(PauseState.reason) else { return }
         if reasons.count == Self.limit { reasons.removeFirst() }
         reasons.append(reason)
         text = reasons.joined(separator: ", ")

@@ -29,6 +29,7 @@ struct AssembledVersion {
                 tables.append(nil)
                 continue
             }
+            if table.isPaused { throw .unknown(PauseState.reason + table.name) }
             var columns: [Int] = []
             for name in described.columns {
                 if let number = table.columnNumbers[name] {

@@ -21,6 +21,8 @@ final class Catalog {
     var heldLimit = HeldTotals.limit
     /// SQLite's own counter of schema changes, at the time of loading.
     let schemaVersion: Int64
+    /// The database has the table of `PauseSwitches`.
+    let hasPauses: Bool
 
     /// A catalog of a database with a template's schema.
     convenience init(_ template: StoreTemplate, _ connection: Connection, isEmpty: Bool) throws(StoreError) {
@@ -44,6 +46,7 @@ final class Catalog {
         for (index, table) in tables.enumerated() { ids[table.id] = index }
         indexes = NamedNumbers(tables.map(\.name))
         indexesByID = ids
+        hasPauses = tables.contains { $0.name == PauseSwitches.table }
     }
 
     /// Names are compared as SQLite compares them, whoever spells them.

@@ -187,12 +187,16 @@ enum SchemaBookkeeping {
         try statement.run()
     }
 
-    static func deleteWaiting(_ connection: Connection, site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
-        let statement = try connection.statement("DELETE FROM __patina_waiting WHERE site = ?1 AND version BETWEEN ?2 AND ?3")
+    /// Returns how much it was.
+    static func deleteWaiting(_ connection: Connection, site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) -> WaitingTotals {
+        let statement = try connection.statement(
+            "DELETE FROM __patina_waiting WHERE site = ?1 AND version BETWEEN ?2 AND ?3 RETURNING bytes")
         try statement.bind(1, site)
         try statement.bind(2, Int64(clamping: versions.lowerBound))
         try statement.bind(3, Int64(clamping: versions.upperBound))
-        try statement.run()
+        var gone = WaitingTotals()
+        while try statement.step() { gone = WaitingTotals(versions: gone.versions + 1, bytes: gone.bytes + Int(statement.integer(0))) }
+        return gone
     }
 
     // MARK: Clean-up

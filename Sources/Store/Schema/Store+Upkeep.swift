@@ -62,8 +62,8 @@ struct UpkeepState {
 }
 
 extension Store {
-    /// True when `upkeep` has something to do: right after opening, and after the schema changed.
-    public var needsUpkeep: Bool { upkeepState.retried != nil || upkeepState.held != nil || upkeepState.mayHaveCleanup }
+    /// True when `upkeep` has something to do: right after opening, after the schema changed, and after a table was resumed.
+    public var needsUpkeep: Bool { upkeepState.retried != nil || upkeepState.held != nil || upkeepState.mayHaveCleanup || arePausesDue }
 
     /// Does a bounded part of what a change of the schema leaves to be done, in one short transaction: merges versions that waited for
     /// it, then clears away what was dropped. To be called whenever there is nothing better to do, until it says that there is no more.
@@ -95,9 +95,10 @@ extension Store {
     private func takeStep(of work: UpkeepState.Work) throws(StoreError) -> [LedgerChange]? {
         switch work {
         case .waiting:
+            if let changes = try resumeTables() { return changes }
             guard let last = upkeepState.retried else { return nil }
             if last == .start { waitingReasons = WaitingReasons() }
-            return try retryWaiting(after: last)
+            return try sparingResumed { () throws(StoreError) in try retryWaiting(after: last) }
         case .held:
             guard let cursor = upkeepState.held, heldValues > 0 || cursor.isThorough else { return nil }
             upkeepState.held = try retryHeld(cursor)

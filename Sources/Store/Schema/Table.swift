@@ -67,6 +67,8 @@ final class Table {
     var mayHaveTombstones: Bool
     /// False as long as the table shows everything as it was written (`HeldCells`).
     var mayHaveHeld = false
+    /// Changes of others wait (`PauseState`). Every way to merge has to ask.
+    var isPaused = false
     /// What is known of tombstones that were removed; nil until it is read.
     var collected: CollectedTombstones?
     /// The statements of the writing connection; readers make their own.

@@ -70,6 +70,7 @@ struct VersionReader {
                 break
             }
         }
+        if clocks.catalog.hasPauses { PauseMark.add(to: &answer.chunks, of: try PauseSwitches.read(connection, clocks.catalog)) }
         return .read(chunks: answer.chunks, empties: answer.empties, remaining: remaining)
     }
 

@@ -11,6 +11,7 @@ package final class Referee {
     @exclusivity(unchecked) package var checks: CheckBoard
     package var acknowledged: AcknowledgedWrites
     private var applications = AppliedOnce()
+    var paused = PausedWrites()
     private var departures = Departures()
     private var incarnations = Incarnations()
     /// Faults that are active at present, and when the last one ended.
@@ -95,6 +96,7 @@ package final class Referee {
             if applications.record(origin, version, at: node.index, life: node.life) {
                 checks.violated(.noDuplicateApply, at: now, "node:\(node.index) applied version \(version) of \(origin) twice")
             }
+            if !paused.isEmpty, paused.holds(ActorVersion(origin, version)) { metrics.mergedWhilePaused += 1 }
             applied(version, of: origin, at: node, in: cluster)
         case .memberDown(let record):
             if checks.watches(.noResurrection) {

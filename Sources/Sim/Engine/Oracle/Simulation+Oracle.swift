@@ -73,7 +73,7 @@ extension Simulation {
     ) throws(StoreError) -> String? {
         let reader = try store.makeReader()
         defer { reader.close() }
-        for (index, table) in outcome.tables.enumerated() {
+        for (index, table) in outcome.tables.enumerated() where table.name != PauseSwitches.table {
             guard let shape = workloads.tables.first(where: { $0.name == table.name }) else {
                 return "table \(table.name) was written and no workload writes it"
             }

@@ -36,7 +36,7 @@ public struct FaultKind: Sendable {
     }
 
     /// All kinds, in the order of the documentation.
-    public static let all: [FaultKind] = partitions + links + processes + upgrades + disks + clocks + schemas + clients
+    public static let all: [FaultKind] = partitions + links + processes + upgrades + disks + clocks + schemas + operators + clients
 
     /// The kind of that name; nil when there is none.
     public static func named(_ name: String) -> FaultKind? { all.first { $0.name == name } }
@@ -65,7 +65,7 @@ public struct FaultKey: Sendable {
         case count(ClosedRange<Int>)
         case bytes(ClosedRange<Int>)
         case bandwidth
-        /// A list of texts of SQL, at least one.
+        /// A list of texts of SQL, statements or names, at least one.
         case statements
         /// Millionths, written as `50ppm`.
         case partsPerMillion

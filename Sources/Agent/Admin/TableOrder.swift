@@ -1,0 +1,106 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+import PatinaTOML
+
+/// What is asked about the spread of tables (`docs/pausing.md`).
+public enum TableOrder: Hashable, Sendable {
+    case list
+    /// The answer waits for other members to confirm it, at most so many seconds of `waitLimits`.
+    case pause(String, wait: Int)
+    case resume(String, wait: Int)
+
+    /// Seconds. Within the minute for which a client waits for an answer.
+    public static let waitLimits = 0...50
+    /// Seconds, where none are named.
+    public static let usualWait = 5
+
+    /// - Parameter tag: `List`, `Pause` or `Resume`; nil is given for others, and where something is missing or wrong.
+    init?(tag: String, _ content: JSONValue) {
+        if tag == "List", content == .null {
+            self = .list
+            return
+        }
+        guard tag == "Pause" || tag == "Resume", let name = content["name"]?.string,
+            let wait = (content["wait_secs"] ?? .integer(Int64(Self.usualWait))).integer.map(Int.init), Self.waitLimits.contains(wait)
+        else { return nil }
+        self = tag == "Pause" ? .pause(name, wait: wait) : .resume(name, wait: wait)
+    }
+
+    var json: JSONValue {
+        func order(_ tag: String, _ name: String, _ wait: Int) -> JSONValue {
+            .members((tag, .members(("name", .string(name)), ("wait_secs", .integer(Int64(wait))))))
+        }
+        switch self {
+        case .list: return .string("List")
+        case .pause(let name, let wait): return order("Pause", name, wait)
+        case .resume(let name, let wait): return order("Resume", name, wait)
+        }
+    }
+
+    func answer(by backend: any AgentBackend) async -> [AdminResponse] {
+        guard let node = backend as? any TableSwitches else { return [.failure("no tables can be paused here")] }
+        do throws(StoreError) {
+            switch self {
+            case .list: return [.json(.members(("tables", .array(try await node.tableSpreads().map(Self.describe))))), .success]
+            case .pause(let name, let wait): return try await Self.set(true, name, wait: wait, node)
+            case .resume(let name, let wait): return try await Self.set(false, name, wait: wait, node)
+            }
+        } catch {
+            return [.failure(error.description)]
+        }
+    }
+
+    private static func set(
+        _ isPaused: Bool, _ name: String, wait: Int, _ node: any TableSwitches
+    ) async throws(StoreError) -> [AdminResponse] {
+        let names = try await node.tableSpreads().map(\.name)
+        guard let table = names.first(where: { folded($0) == folded(name) }) else {
+            let shown = String(name.prefix(200))
+            let advice = Spelling.nearest(to: folded(shown), among: names.map(folded)).map { "did you mean '\($0)'?" }
+            return [.failure("there is no replicated table '\(shown)': \(advice ?? "`patina table list` names them")")]
+        }
+        let members = await node.members()
+        let host = members.first { $0.record.actor == node.actor }.map { $0.attributes.host ?? "\($0.record.address)" }
+        let version = try await node.setPaused(isPaused, table: table, host: host ?? "\(node.actor)")
+        let others = version == nil ? [] : members.filter { $0.record.actor != node.actor && $0.state != .left }
+        // Of a member that has just come nothing is known yet.
+        func isUnable(_ member: Member) -> Bool { !member.attributes.isEmpty && !member.attributes.features.contains(.pauses) }
+        let wanted = others.count { $0.state.isPresent && !isUnable($0) }
+        var holders = Set<ActorID>()
+        if let version, wanted > 0 {
+            holders = Set(await node.confirm(version, by: .atLeast(wanted), isRegional: false, patience: .seconds(wait)).holders)
+        }
+        let rest = others.filter { isUnable($0) || !holders.contains($0.record.actor) }
+        let document = JSONValue.members(
+            ("table", .string(table)), ("paused", .boolean(isPaused)), ("version", version.map { .unsigned($0) } ?? .null),
+            ("confirmed", .integer(Int64(others.count - rest.count))),
+            ("unconfirmed", describe(rest.filter { $0.state.isPresent && !isUnable($0) })),
+            ("unable", describe(rest.filter { $0.state.isPresent && isUnable($0) })),
+            ("down", describe(rest.filter { !$0.state.isPresent })))
+        return [.json(document), .success]
+    }
+
+    private static func describe(_ members: [Member]) -> JSONValue {
+        .array(
+            members.map { member in
+                .members(
+                    ("actor", .string("\(member.record.actor)")), ("address", .string("\(member.record.address)")),
+                    ("host", member.attributes.host.map { .string($0) } ?? .null))
+            })
+    }
+
+    private static func describe(_ table: TableSpread) -> JSONValue {
+        let (state, pause): (String, TablePause?) =
+            switch table.state {
+            case .flowing: ("flowing", nil)
+            case .paused(let pause): ("paused", pause)
+            case .resuming: ("resuming", nil)
+            }
+        return .members(
+            ("name", .string(table.name)), ("state", .string(state)), ("since", pause.map { .string($0.sinceText) } ?? .null),
+            ("by", pause.map { .string($0.host) } ?? .null), ("waiting_transactions", .integer(Int64(table.waitingVersions))),
+            ("waiting_bytes", .integer(Int64(table.waitingBytes))), ("more_at_writers", .boolean(table.isOverflown)))
+    }
+}

@@ -1,0 +1,82 @@
+import PatinaProtocol
+import PatinaSimScenario
+import PatinaStore
+
+extension TablePauseAction: SimulatedFault {
+    package func begin(in simulation: Simulation, strike: Int) {
+        for table in tables {
+            let version = simulation.throwSwitch(at: pausers) { (store, host) throws(StoreError) in try store.pause(table, host: host) }
+            guard let version else { continue }
+            simulation.strikes.mark(strike)
+            simulation.referee.paused.begin(table, from: simulation.clock.now + within)
+            simulation.pausedTables.append(OperatorPause(table: table, version: version, strike: strike, resumers: resumers))
+        }
+    }
+
+    package func end(in simulation: Simulation, strike: Int) {
+        for index in simulation.pausedTables.indices where simulation.pausedTables[index].strike == strike {
+            simulation.pausedTables[index].isOver = true
+        }
+        simulation.resumeTables()
+    }
+}
+
+/// A table that the operator has paused, and not resumed yet.
+struct OperatorPause {
+    let table: String
+    let version: ActorVersion
+    let strike: Int
+    let resumers: [Int]
+    var isOver = false
+}
+
+/// The operator who pauses tables.
+extension Simulation {
+    /// How often a store that resumes a table is asked whether its time has come. An agent's writer looks once a second.
+    static let resumptionLook = Duration.milliseconds(500)
+
+    /// Resumes the tables of which all pauses are over. That ends only those that the node has heard of, so the operator goes on with each
+    /// regular look until it was done at one that has.
+    func resumeTables() {
+        for pause in pausedTables where !pausedTables.contains(where: { $0.table == pause.table && !$0.isOver }) {
+            referee.paused.end(pause.table)
+            let nodes = pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }
+            let knowing = nodes.filter { hosts[$0].ledger?.isComplete(pause.version.actor, pause.version.version) == true }
+            var isDone = false
+            _ = throwSwitch(at: knowing.isEmpty ? nodes : knowing) { (store, _) throws(StoreError) in
+                let outcome = try isDone ? nil : store.resume(pause.table)
+                isDone = !knowing.isEmpty
+                return outcome
+            }
+            if isDone { pausedTables.removeAll { $0.version == pause.version } }
+        }
+    }
+
+    /// Tries one node after the other, until it has made a version at one.
+    fileprivate func throwSwitch(
+        at nodes: [Int], _ act: (Store, _ host: String) throws(StoreError) -> TransactionOutcome?
+    ) -> ActorVersion? {
+        for node in nodes {
+            let host = hosts[node]
+            guard let process = host.process, host.pausedBy == 0 else { continue }
+            do throws(StoreError) {
+                guard let outcome = try act(process.store, "node:\(node)") else { continue }
+                chargeSyncs(to: host)
+                committed(PlannedTransaction(node: node), outcome, process, at: host)
+                scheduleUpkeep(of: host)
+                scheduleTurn(at: host)
+                return outcome.version.map { ActorVersion(process.store.actor, $0) }
+            } catch {
+                // This node's schema lacks the table.
+                if case .statementRefused = error { continue }
+                noteFailure(of: error, at: host, "a pause")
+            }
+        }
+        return nil
+    }
+
+    func noteForPauses(_ rows: [RowWrite], version: UInt64, by host: Host) {
+        guard !referee.paused.isEmpty else { return }
+        referee.paused.committed(ActorVersion(host.identity, version), tables: rows.map { workloads.tables[$0.table].name }, at: clock.now)
+    }
+}

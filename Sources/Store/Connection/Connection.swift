@@ -17,6 +17,8 @@ package final class Connection {
     @exclusivity(unchecked) private var userStatements: StatementCache
     /// Tables get guards against programs that are not us. False where no other program can get at the database.
     var makesGuards = true
+    /// Another program has left triggers or statistics, with which a statement may do more, or take another way, than it says.
+    var isForeignlyShaped = false
     /// `ExactValues` has made a trigger at some time.
     var mayHaveTemporaryTriggers = false
     /// Tables that get their guards later, all at once; nil: each gets them at once.

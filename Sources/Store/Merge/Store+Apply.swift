@@ -88,7 +88,7 @@ struct ApplyBatch {
         else { return false }
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: store.catalog)
-        let updated = isLarge || inserted != nil ? nil : UpdatedRows(pieces, catalog: store.catalog)
+        let updated = isLarge || inserted != nil || store.connection.isForeignlyShaped ? nil : UpdatedRows(pieces, catalog: store.catalog)
         guard inserted != nil || updated != nil || pieces.count > 1 else { return false }
         do throws(MergeFailure) {
             if isLarge {

@@ -4,7 +4,8 @@ import PatinaProtocol
 /// and no cell meets one of its own column version. Each other row is decoded and left to the `RowMerger`, with the same outcome.
 ///
 /// One statement finds several rows with their clocks, and the new clocks are written together: a row that wins costs one statement of its
-/// own in place of four. No key comes twice, so that nobody looks at a clock that waits to be written.
+/// own in place of four. No key comes twice, so that nobody looks at a clock that waits to be written. Not for databases with
+/// triggers, which may give a row's rowid to another one meanwhile, or with statistics, by which the joins might read whole tables.
 struct UpdateMerger: ~Copyable {
     private let updated: UpdatedRows
     private let table: Table

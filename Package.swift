@@ -21,6 +21,7 @@ let package = Package(
         .systemLibrary(name: "CSQLite", path: "Sources/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CGnuTLS", path: "Sources/CGnuTLS", pkgConfig: "gnutls", providers: [.apt(["libgnutls28-dev"])]),
         .systemLibrary(name: "CNghttp2", path: "Sources/CNghttp2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
+        .systemLibrary(name: "CZstd", path: "Sources/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(
             name: "CNgtcp2", path: "Sources/CNgtcp2", pkgConfig: "libngtcp2",
             providers: [.apt(["libngtcp2-dev", "libngtcp2-crypto-gnutls-dev"])]),
@@ -70,7 +71,7 @@ let package = Package(
         .target(
             name: "PatinaRuntime",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2", "CGnuTLS",
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2", "CGnuTLS", "CZstd",
             ],
             path: "Sources/Runtime", swiftSettings: strict),
         .target(
@@ -122,7 +123,7 @@ let package = Package(
             name: "patina",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient", "PatinaRhai",
-                "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
+                "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
             ],
             path: "Sources/patina", swiftSettings: strict),
 

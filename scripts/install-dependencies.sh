@@ -10,6 +10,7 @@ packages=(
     sqlite3                                                     # a program that is not ours, in the store's tests
     libngtcp2-dev libngtcp2-crypto-gnutls-dev libgnutls28-dev   # QUIC
     libnghttp2-dev                                              # HTTP/2
+    libzstd-dev                                                 # compression
     pkg-config git ca-certificates                              # what the Swift package manager calls
     curl python3 python3-venv                                   # the end-to-end tests
     chromium                                                    # looks at report pages in the end-to-end tests

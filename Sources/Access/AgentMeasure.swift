@@ -67,7 +67,7 @@ extension AgentMeasure {
     /// Those of `/v1/status`, in its order.
     public static let status = [
         members, caughtUp, gaps, partial, queue, unapplied, waitingForSchema, lag, auditRows, auditPasses, auditMended, auditNotMended,
-        auditOpen, diskFree,
+        auditOpen, diskFree, rawBytes, sentBytes, dictionaries, unread,
     ]
 
     /// Those of `patina cluster audit`.
@@ -119,6 +119,18 @@ extension AgentMeasure {
     static let diskFree = AgentMeasure("disk_free_bytes", .gauge, .bytes, "room on the disk of the database; null where nobody knows") {
         $0.freeBytes.map { .unsigned($0) } ?? .null
     }
+    static let rawBytes = AgentMeasure(
+        "compression.raw_bytes", .counter, .bytes, "what broadcast and sync had to send; 0 unless this node [compresses](compression.md)"
+    ) { .unsigned($0.compression.rawBytes) }
+    static let sentBytes = AgentMeasure("compression.sent_bytes", .counter, .bytes, "what was sent for that, dictionaries included") {
+        .unsigned($0.compression.sentBytes)
+    }
+    static let dictionaries = AgentMeasure("compression.dictionaries", .gauge, "dictionaries that this node has") {
+        $0.compression.dictionaries
+    }
+    static let unread = AgentMeasure(
+        "compression.unread", .counter, "compressed messages and sessions that were malformed, or whose dictionary was not here"
+    ) { $0.compression.unread }
 
     /// The table of `docs/http-api.md`.
     package static var table: String {

@@ -33,6 +33,7 @@ public struct AgentStatus: Hashable, Sendable {
     /// What the node and its transport have done since the start.
     public var counters = NodeCounters()
     public var transport = QUICCounters()
+    package var compression = CompressionCounters()
 
     /// `lag99`; 0 without one.
     public var lagSeconds: Double { lag99.map { Double($0.nanoseconds) / 1e9 } ?? 0 }

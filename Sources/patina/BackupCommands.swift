@@ -5,7 +5,6 @@ import PatinaIO
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore
-import Synchronization
 
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -32,10 +31,14 @@ struct BackupCommand: ParsableCommand {
     @Flag(help: "Have the running agent send the copy over its admin socket.")
     var fromAgent = false
 
+    @Flag(help: "Compress what goes to standard output with zstd; 'patina restore' knows it by its first bytes.")
+    var compress = false
+
     @OptionGroup var output: JSONOption
 
     func validate() throws {
         if path == "-", output.json { throw ValidationError("--json has no place when the backup goes to standard output.") }
+        if path != "-", compress { throw ValidationError("--compress is for streams: 'patina backup - --compress > \(path)'.") }
         if path == "-", isatty(STDOUT_FILENO) == 1 { throw ValidationError("A backup is not for a terminal: redirect standard output.") }
     }
 
@@ -68,65 +71,29 @@ struct BackupCommand: ParsableCommand {
     private func stream() throws {
         let database = try global.databasePath()
         let source = try SnapshotSource(of: .file(database), temporaryFile: database + ".snapshot")
-        Output.bytes(source.header.encoded)
-        while let piece = try source.next(atMost: SnapshotSource.pieceBytes) { Output.bytes(piece) }
-        Output.flush()
+        let stream = SnapshotOutput(isCompressed: compress)
+        stream.write(source.header.encoded)
+        while let piece = try source.next(atMost: SnapshotSource.pieceBytes) { stream.write(piece) }
+        stream.finish()
     }
 
     /// What the agent sends, to standard output or a file.
     private func receive() async throws {
         let client = AdminClient(path: try global.adminSocket())
         guard path != "-" else {
-            try await client.receiveSnapshot { Output.bytes($0) }
-            return Output.flush()
+            let stream = SnapshotOutput(isCompressed: compress)
+            try await client.receiveSnapshot { stream.write($0) }
+            return stream.finish()
         }
-        let file = SnapshotFile(path: path)
+        let file = SnapshotFile(path: path + ".partial")
         try await client.receiveSnapshot { try file.take($0) }
-        let bytes = try file.finish()
+        let bytes = try file.finish(as: path)
         if output.json {
             output.print([("path", .string(path)), ("bytes", .integer(bytes))])
         } else {
             Output.line("\(path): \(bytes) bytes")
         }
         Output.flush()
-    }
-}
-
-/// The stream of a snapshot on its way to a file, which gets its name when all of it has come unharmed.
-private final class SnapshotFile: Sendable {
-    private struct State: ~Copyable {
-        var head: [UInt8] = []
-        var sink: SnapshotSink?
-    }
-
-    private let path: String
-    private let state = Mutex(State())
-
-    init(path: String) { self.path = path }
-
-    func take(_ piece: [UInt8]) throws {
-        try state.withLock { state in
-            var rest = piece[...]
-            if state.sink == nil {
-                let missing = SnapshotHeader.encodedBytes - state.head.count
-                state.head += rest.prefix(missing)
-                rest = rest.dropFirst(missing)
-                guard state.head.count == SnapshotHeader.encodedBytes else { return }
-                guard let header = SnapshotHeader(state.head) else { throw BackupError.damaged(reason: "it does not begin as one") }
-                state.sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path + ".partial")
-            }
-            if !rest.isEmpty { try state.sink?.append(Array(rest)) }
-        }
-    }
-
-    func finish() throws -> Int64 {
-        try state.withLock { state in
-            guard let sink = state.sink, let header = SnapshotHeader(state.head) else {
-                throw BackupError.damaged(reason: "only \(state.head.count) bytes came")
-            }
-            try sink.save(as: path)
-            return header.byteCount
-        }
     }
 }
 
@@ -212,15 +179,16 @@ extension RestoreCommand {
 
     fileprivate func restore(to database: String, as identity: Backup.Identity) throws -> Backup.Restoration {
         let progress = ProgressLine("copied")
-        guard path == "-" || SnapshotHeader.begins(path) else {
+        guard path == "-" || SnapshotFile.isStream(path) else {
             return try Backup.restore(path, to: database, as: identity, progressed: progress.show)
         }
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw Failure("\(path): \(String(cString: strerror(errno)))") }
         defer { if path != "-" { close(descriptor) } }
         let received = database + ".received"
-        let sink = try SnapshotSink.reading(descriptor, file: received)
-        return try withExtendedLifetime(sink) { try Backup.restore(received, to: database, as: identity, progressed: progress.show) }
+        let file = SnapshotFile(path: received)
+        try file.takeAll(from: descriptor)
+        return try withExtendedLifetime(file) { try Backup.restore(received, to: database, as: identity, progressed: progress.show) }
     }
 }
 

@@ -327,11 +327,19 @@ struct ConfigurationTests {
                 "api.pg is accepted, but has no effect in this version",
                 "gossip.broadcast is accepted, but has no effect in this version",
                 "gossip.client_addr is accepted, but has no effect in this version",
-                "gossip.compression is accepted, but has no effect in this version",
                 "perf.processing_queue_len is accepted, but has no effect in this version", "unknown key perf.anything is ignored",
                 "section [telemetry] is accepted, but has no effect in this version",
                 "section [reaper] is accepted, but has no effect in this version",
             ])
+    }
+
+    @Test("configuration: compression is off unless it is asked for")
+    func compression() throws {
+        #expect(try !parse(Self.minimal).gossip.compression.isEnabled)
+        let section = Self.minimal + "\n[gossip.compression]\n"
+        let given = try parse(section + "enabled = true\nlevel = 22\ndict_dir = \"/d\"\ndict_file = \"f\"").gossip.compression
+        #expect(given.isEnabled && given.level == 22 && given.directory == "/d" && given.file == "f")
+        #expect(throws: ConfigurationError.self) { try parse(section + "level = 23") }
     }
 
     @Test("configuration: retention of tombstones and size of the log")

@@ -6,7 +6,9 @@ import Testing
 /// The table of ARCHITECTURE.md, section 1: folder, module, what is in it, what it may use.
 enum RoomTable {
     /// What the table calls the module maps of the system's libraries.
-    static let libraries = ["CSQLite": "SQLite", "CNgtcp2": "ngtcp2", "CGnuTLS": "GnuTLS", "CNghttp2": "nghttp2", "CLinux": "Linux"]
+    static let libraries = [
+        "CSQLite": "SQLite", "CNgtcp2": "ngtcp2", "CGnuTLS": "GnuTLS", "CNghttp2": "nghttp2", "CZstd": "zstd", "CLinux": "Linux",
+    ]
 
     /// By room, what its modules may use outside of it, as the table names it.
     static func uses(_ modules: [PackageModule]) -> [String: Set<String>] {

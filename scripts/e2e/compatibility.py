@@ -283,6 +283,7 @@ CHECKS = {
         "gossip.tls.client.cert_file": refuses("gossip.tls.client.cert_file", '"/no-certificate"'),
         "gossip.tls.client.key_file": refuses("gossip.tls.client.key_file", '"/no-key"'),
         "gossip.member_id": refuses("gossip.member_id", '"seven"'),
+        "gossip.compression": refuses("gossip.compression.level", "23"),
         "gossip.max_mtu": refuses("gossip.max_mtu", "5"),
         "gossip.idle_timeout_secs": refuses("gossip.idle_timeout_secs", '"long"'),
         "gossip.disable_gso": refuses("gossip.disable_gso", '"perhaps"'),

@@ -26,6 +26,7 @@ import budget  # noqa: E402
 import checks  # noqa: E402
 import command_line  # noqa: E402
 import compatibility  # noqa: E402
+import compressing  # noqa: E402
 import consul  # noqa: E402
 import convergence  # noqa: E402
 import database  # noqa: E402
@@ -62,7 +63,7 @@ MODULES = [
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
-    pauses,
+    pauses, compressing,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

@@ -124,6 +124,7 @@ public struct AgentConfiguration: Sendable {
         /// Bytes of a UDP payload, fixed; nil: found out.
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false
+        package var compression = CompressionSettings()
 
         public init(bind: Address, security: Security) {
             self.bind = bind

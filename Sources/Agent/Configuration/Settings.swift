@@ -22,6 +22,7 @@ public enum Settings {
         Section(name: "api.tls", isOptional: true, settings: apiTLS),
         Section(name: "api.consul", isOptional: true, settings: ServiceSettings.consul),
         Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip),
+        Section(name: "gossip.compression", settings: compression),
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
         Section(name: "consul", settings: consul),

@@ -34,6 +34,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU
     runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload
+    runtime.compression = configuration.gossip.compression
     runtime.advertised = configuration.gossip.external
     runtime.bootstrap = configuration.gossip.bootstrap
     runtime.cluster = configuration.gossip.network

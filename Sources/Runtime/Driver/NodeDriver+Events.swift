@@ -22,6 +22,6 @@ extension NodeDriver {
             watch?.presence.heardSomebody(at: .now, period: configuration.membership.probePeriod)
         default: break
         }
-        deliver(event)
+        compression?.arrived(event, now: .now)
     }
 }

@@ -56,6 +56,7 @@ extension NodeDriver {
         var status = running?.status
         status?.lag99 = watch.lag99(now: .now)
         status?.counters = watch.counters
+        if let compression { status?.compression = compression.counters }
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
         let paused = running?.writer.pauseProblems ?? []
         status?.problems = paused + watch.problems(sight)

@@ -26,6 +26,7 @@ final class NodeDriver: @unchecked Sendable {
         var keptFiles: [KeptFile] = []
         /// `Store.problems`
         var storeProblems: [String] = []
+        var dictionaries = DictionaryFiles()
     }
 
     struct Running: ~Copyable {
@@ -53,6 +54,8 @@ final class NodeDriver: @unchecked Sendable {
     var running: Running?
     /// Nil when `running` is.
     var watch: NodeWatch?
+    /// Messages and sessions pass through it, in both directions. Nil when `running` is.
+    private(set) var compression: PeerCompression?
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
     /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
@@ -90,6 +93,9 @@ final class NodeDriver: @unchecked Sendable {
         watch?.keptFiles = start.keptFiles
         watch?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
+        compression = PeerCompression(
+            configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
+            messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
         running = Running(
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
@@ -112,6 +118,7 @@ final class NodeDriver: @unchecked Sendable {
         running?.recorder?.end()
         running = nil
         watch = nil
+        compression = nil
         bootstrap?.stop()
         bootstrap = nil
         keeper?.stop()
@@ -154,6 +161,7 @@ final class NodeDriver: @unchecked Sendable {
             } thenNews: {
                 hear($0, now: now)
             }
+            compression?.forgetMessages()
         }
         isHandling = false
         setAlarm()
@@ -261,13 +269,22 @@ final class NodeDriver: @unchecked Sendable {
     private func perform(_ effect: Effect, now: Instant) {
         switch effect {
         case .sendDatagram(let address, let bytes): running?.transport.sendDatagram(to: address, bytes)
-        case .sendMessage(let address, let bytes): running?.transport.sendMessage(to: address, bytes)
-        case .openSession(let session, let address): running?.transport.openSession(session, to: address)
-        case .writeSession(let session, let bytes): running?.transport.writeSession(session, bytes)
-        case .finishSession(let session): running?.transport.finishSession(session)
-        case .resetSession(let session): running?.transport.resetSession(session)
+        case .sendMessage(let address, let bytes): compression?.send(bytes, to: address, now: now)
+        case .openSession(let session, let address):
+            compression?.opened(session, with: address)
+            running?.transport.openSession(session, to: address)
+        case .writeSession(let session, let bytes):
+            if let encoded = compression?.encode(bytes, in: session) { running?.transport.writeSession(session, encoded) }
+        case .finishSession(let session):
+            compression?.finished(session)
+            running?.transport.finishSession(session)
+        case .resetSession(let session):
+            compression?.forget(session)
+            running?.transport.resetSession(session)
         case .store(let operation, let token): store(operation, token)
-        case .showMembers(let changes): running?.members.show(changes)
+        case .showMembers(let changes):
+            compression?.show(changes)
+            running?.members.show(changes)
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
         case .notify(let notice): tell(notice, now: now)
         case .measure(let measurement):
@@ -311,7 +328,7 @@ final class NodeDriver: @unchecked Sendable {
         handleBacklog()
     }
 
-    private func tell(_ notice: Notice, now: Instant) {
+    func tell(_ notice: Notice, now: Instant) {
         watch?.hear(notice, among: members, now: now)
         switch notice {
         case .memberUp(let member): keeper?.met(member)

@@ -131,7 +131,8 @@ public final class NodeRuntime: AgentBackend {
             let start = NodeDriver.Start(
                 node: configuration.node(opened, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
                 members: opened.members, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
-                recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems)
+                recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems,
+                dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") })
             try await loop.submit { [adoption = applied.adoption] in
                 driver.start(start)
                 if let adoption { driver.adopted(adoption) }
@@ -401,7 +402,7 @@ extension RuntimeConfiguration {
         var configuration = NodeConfiguration(
             actor: opened.actor, address: address, generation: opened.generation, cluster: cluster, bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: .pauses)
+        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: [.pauses, .compression])
         return configuration
     }
 }

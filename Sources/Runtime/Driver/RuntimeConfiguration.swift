@@ -42,6 +42,7 @@ public struct RuntimeConfiguration: Sendable {
     public var broadcast = BroadcastConfiguration()
     public var sync = SyncConfiguration()
     public var limits = Limits()
+    package var compression = CompressionSettings()
     /// How often bootstrap names are resolved, and how often while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)

@@ -1,0 +1,5 @@
+#ifndef PATINA_CZSTD_H
+#define PATINA_CZSTD_H
+#include <zdict.h>
+#include <zstd.h>
+#endif

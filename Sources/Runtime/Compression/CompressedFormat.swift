@@ -1,0 +1,124 @@
+import PatinaProtocol
+
+/// Compressed messages and sessions as bytes: `docs/compression.md`, "On the wire".
+struct CompressedFormat {
+    /// Kinds of envelopes. They are the business of the driver: no node sees them.
+    enum Kind: UInt8 {
+        /// A broadcast message, or a direction of a session, in pieces.
+        case pieces = 16
+        /// A broadcast message as one block, behind the number of its dictionary.
+        case block = 17
+        /// A `DictionaryWord`.
+        case word = 18
+        /// The first bytes of a broadcast message as they are, then the rest as `pieces` or `block`.
+        case headed = 19
+    }
+
+    private static let pieceHeaderBytes = 3
+
+    private let codec: BlockCodec
+    /// An envelope without its kind.
+    private let prefix: [UInt8]
+
+    init(cluster: UInt16, level: Int) {
+        codec = BlockCodec(level: level)
+        prefix = Envelope(cluster: cluster, kind: .broadcast).writer().bytes.dropLast()
+    }
+
+    /// The kind in the envelope that the bytes begin with; nil unless that is of our version and cluster.
+    func kind(of bytes: [UInt8]) -> UInt8? { bytes.count >= Envelope.overhead && bytes.starts(with: prefix) ? bytes[prefix.count] : nil }
+
+    /// With room for `capacity` bytes behind it.
+    func envelope(_ kind: UInt8, capacity: Int = 0) -> [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: Envelope.overhead + capacity) { buffer, filled in
+            for place in prefix.indices { buffer[place] = prefix[place] }
+            buffer[prefix.count] = kind
+            filled = Envelope.overhead
+        }
+    }
+
+    // MARK: Messages
+
+    /// The broadcast message with this body, compressed; nil when it does not get shorter. A long one has no use for a dictionary.
+    func compress(_ body: ArraySlice<UInt8>, with dictionary: CompressionDictionary?) -> [UInt8]? {
+        var result: [UInt8]
+        if let dictionary, body.count <= CompressionLimits.pieceBytes {
+            guard let block = codec.compress(body, with: dictionary) else { return nil }
+            result = envelope(Kind.block.rawValue, capacity: 4 + block.count)
+            withUnsafeBytes(of: dictionary.number.littleEndian) { result += $0 }
+            result += block
+        } else {
+            result = envelope(Kind.pieces.rawValue)
+            writePieces(of: body, to: &result)
+        }
+        return result.count < Envelope.overhead + body.count ? result : nil
+    }
+
+    /// What `compress` has given, for a body that begins with `head` besides: at most `CompressionLimits.headBytes`.
+    func put(_ head: ArraySlice<UInt8>, before compressed: [UInt8]) -> [UInt8] {
+        var result = envelope(Kind.headed.rawValue, capacity: head.count + compressed.count)
+        // Its length is a varint of one byte.
+        result.append(UInt8(head.count))
+        result += head
+        result += compressed.dropFirst(prefix.count)
+        return result
+    }
+
+    /// The broadcast message that a compressed one stands for; nil when `dictionary` has none of the number that it names.
+    ///
+    /// - Throws: when the bytes are malformed, or stand for more than `limit`.
+    func decompress(_ bytes: [UInt8], limit: Int, dictionary: (UInt32) -> CompressionDictionary?) throws(MalformedInput) -> [UInt8]? {
+        var reader = ByteReader(bytes.dropFirst(prefix.count))
+        var kind = try reader.readByte()
+        var head: ArraySlice<UInt8> = []
+        if kind == Kind.headed.rawValue { (head, kind) = (try reader.readBytes(), try reader.readByte()) }
+        var result: [UInt8]
+        switch Kind(rawValue: kind) {
+        case .block:
+            guard let dictionary = dictionary(try reader.readUInt32()) else { return nil }
+            let rest = try codec.decompress(reader.rest, with: dictionary)
+            guard Envelope.overhead + head.count + rest.count <= limit else { throw MalformedInput("more than \(limit) bytes") }
+            result = envelope(MessageKind.broadcast.rawValue, capacity: head.count + rest.count)
+            result += head
+            result += rest
+        case .pieces:
+            result = envelope(MessageKind.broadcast.rawValue)
+            result += head
+            var rest = reader.rest
+            while let piece = try readPiece(from: &rest) {
+                guard result.count + piece.count <= limit else { throw MalformedInput("more than \(limit) bytes") }
+                result += piece
+            }
+            guard rest.isEmpty else { throw MalformedInput("truncated: the last piece is not whole") }
+        case .word, .headed, nil: throw MalformedInput("kind \(kind) behind a head")
+        }
+        return result
+    }
+
+    // MARK: Pieces
+
+    /// Each piece is compressed by itself, so that neither end keeps a window for a session.
+    func writePieces(of bytes: ArraySlice<UInt8>, to result: inout [UInt8]) {
+        var rest = bytes
+        while !rest.isEmpty {
+            let piece = rest.prefix(CompressionLimits.pieceBytes)
+            rest = rest.dropFirst(piece.count)
+            let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil)
+            let header = block.map { $0.count << 1 | 1 } ?? piece.count << 1
+            for place in 0..<Self.pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
+            if let block { result += block } else { result += piece }
+        }
+    }
+
+    /// Takes the first piece off, and returns its content; nil when it is not whole yet.
+    func readPiece(from rest: inout ArraySlice<UInt8>) throws(MalformedInput) -> [UInt8]? {
+        guard rest.count >= Self.pieceHeaderBytes else { return nil }
+        let header = rest.prefix(Self.pieceHeaderBytes).reversed().reduce(0) { $0 << 8 | Int($1) }
+        let count = header >> 1
+        guard (1...CompressionLimits.pieceBytes).contains(count) else { throw MalformedInput("a piece of \(count) bytes") }
+        guard rest.count >= Self.pieceHeaderBytes + count else { return nil }
+        let piece = rest.dropFirst(Self.pieceHeaderBytes).prefix(count)
+        rest = rest.dropFirst(Self.pieceHeaderBytes + count)
+        return header & 1 == 0 ? Array(piece) : Array(try codec.decompress(piece, with: nil))
+    }
+}

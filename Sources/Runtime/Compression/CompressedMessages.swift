@@ -1,0 +1,52 @@
+import PatinaProtocol
+
+/// What the messages of one event were compressed to, so that one which goes to many peers is compressed once.
+///
+/// Where each peer is told something of its own before the same long run of chunks, that head goes as it is, and the rest is shared.
+struct CompressedMessages {
+    private struct Entry {
+        let body: ArraySlice<UInt8>
+        let number: UInt32?
+        /// Of a message with that body; nil when it does not get shorter.
+        let compressed: [UInt8]?
+    }
+
+    private var entries: [Entry] = []
+    /// How often zstd was at work.
+    private(set) var runs = 0
+
+    mutating func removeAll() { if !entries.isEmpty { entries.removeAll(keepingCapacity: true) } }
+
+    /// A broadcast message compressed; as it is when it does not get shorter.
+    mutating func compress(_ message: [UInt8], with dictionary: CompressionDictionary?, in format: CompressedFormat) -> [UInt8] {
+        let body = message.dropFirst(Envelope.overhead)
+        let isLong = body.count >= CompressionLimits.sharedBytes
+        var tail = body
+        var found: Entry?
+        for entry in entries.reversed() where entry.number == dictionary?.number && (isLong || entry.body.count == body.count) {
+            let shared = entry.body == body ? body.count : isLong ? Self.commonEnd(body, entry.body) : 0
+            guard shared > 0, body.count - shared <= CompressionLimits.headBytes else { continue }
+            tail = body.suffix(shared)
+            if shared == entry.body.count { found = entry }
+            break
+        }
+        let entry = found ?? Entry(body: tail, number: dictionary?.number, compressed: format.compress(tail, with: dictionary))
+        if found == nil {
+            runs += 1
+            if entries.count < CompressionLimits.rememberedMessages { entries.append(entry) }
+        }
+        guard let compressed = entry.compressed else { return message }
+        let sent = tail.count == body.count ? compressed : format.put(body.dropLast(tail.count), before: compressed)
+        return sent.count < message.count ? sent : message
+    }
+
+    private static func commonEnd(_ left: ArraySlice<UInt8>, _ right: ArraySlice<UInt8>) -> Int {
+        left.withUnsafeBytes { left in
+            right.withUnsafeBytes { right in
+                var count = 0
+                while count < min(left.count, right.count), left[left.count - count - 1] == right[right.count - count - 1] { count += 1 }
+                return count
+            }
+        }
+    }
+}

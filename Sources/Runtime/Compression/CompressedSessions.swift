@@ -1,0 +1,92 @@
+import PatinaProtocol
+
+/// The directions of sessions that are compressed, or may turn out to be. The transport bounds their number.
+struct CompressedSessions {
+    final class Incoming {
+        let peer: Address
+        /// False until the envelope is whole.
+        var isInPieces = false
+        /// A part of the envelope, or of one piece.
+        var buffer: [UInt8] = []
+
+        init(peer: Address) { self.peer = peer }
+    }
+
+    enum Outgoing {
+        case unwritten(to: Address)
+        case inPieces
+    }
+
+    var incoming: [SessionID: Incoming] = [:]
+    var outgoing: [SessionID: Outgoing] = [:]
+}
+
+/// Each direction of a session says in its envelope whether it is compressed. None uses a dictionary: sync repairs what was lost for
+/// want of one, and its answers are long enough to be their own.
+extension PeerCompression {
+    /// By either end.
+    func opened(_ session: SessionID, with peer: Address) {
+        sessions.incoming[session] = CompressedSessions.Incoming(peer: peer)
+        if isEnabled { sessions.outgoing[session] = .unwritten(to: peer) }
+    }
+
+    /// This end writes no more.
+    func finished(_ session: SessionID) { sessions.outgoing[session] = nil }
+
+    /// It was reset, or lost.
+    func forget(_ session: SessionID) {
+        sessions.incoming[session] = nil
+        sessions.outgoing[session] = nil
+    }
+
+    /// What the transport is to write for these bytes of the node.
+    func encode(_ bytes: [UInt8], in session: SessionID) -> [UInt8] {
+        guard isEnabled else { return bytes }
+        var sent = bytes
+        switch sessions.outgoing[session] {
+        case .unwritten(let peer):
+            // A client that compresses reads it too, whichever address it calls from.
+            let reads = peers.reads(at: peer) || sessions.incoming[session]?.isInPieces == true
+            sessions.outgoing[session] = nil
+            guard reads, format.kind(of: bytes) == MessageKind.sync.rawValue else { break }
+            sessions.outgoing[session] = .inPieces
+            sent = format.envelope(CompressedFormat.Kind.pieces.rawValue)
+            format.writePieces(of: bytes.dropFirst(Envelope.overhead), to: &sent)
+        case .inPieces:
+            sent = []
+            format.writePieces(of: bytes[...], to: &sent)
+        case nil: break
+        }
+        counted.rawBytes += UInt64(bytes.count)
+        counted.sentBytes += UInt64(sent.count)
+        return sent
+    }
+
+    func received(_ bytes: [UInt8], in session: SessionID) {
+        guard let incoming = sessions.incoming[session] else { return outlet.deliver(.sessionReceived(session, bytes: bytes)) }
+        if incoming.buffer.isEmpty { incoming.buffer = bytes } else { incoming.buffer += bytes }
+        if !incoming.isInPieces {
+            guard incoming.buffer.count >= Envelope.overhead else { return }
+            guard format.kind(of: incoming.buffer) == CompressedFormat.Kind.pieces.rawValue else {
+                sessions.incoming[session] = nil
+                return outlet.deliver(.sessionReceived(session, bytes: incoming.buffer))
+            }
+            incoming.isInPieces = true
+            incoming.buffer.removeFirst(Envelope.overhead)
+            outlet.deliver(.sessionReceived(session, bytes: format.envelope(MessageKind.sync.rawValue)))
+        }
+        var rest = incoming.buffer[...]
+        do throws(MalformedInput) {
+            // One after the other, so that few bytes never stand for many in memory, and the node can end the session in between.
+            while sessions.incoming[session] != nil, let piece = try format.readPiece(from: &rest) {
+                if !piece.isEmpty { outlet.deliver(.sessionReceived(session, bytes: piece)) }
+            }
+            if rest.count < incoming.buffer.count { incoming.buffer = Array(rest) }
+        } catch {
+            counted.unread += 1
+            forget(session)
+            outlet.refuse(session, from: incoming.peer, reason: "a compressed session: \(error)")
+            outlet.deliver(.sessionLost(session))
+        }
+    }
+}

@@ -1,0 +1,85 @@
+import PatinaProtocol
+
+/// Who reads what is compressed, and with which dictionary, by the addresses that the node sends to.
+struct CompressionPeers {
+    private struct Known: Equatable {
+        let record: MemberRecord
+        let reads: Bool
+    }
+
+    /// Two members have one address while the former of them is not known to be down.
+    private struct Place {
+        var readers = 0
+        var others = 0
+        var agreement = Agreement()
+    }
+
+    private struct Agreement {
+        /// The dictionary that the rest is about.
+        var number: UInt32?
+        var isThere = false
+        var nextOffer = Instant.zero
+        var pause = CompressionLimits.offerPauses.lowerBound
+    }
+
+    enum Standing {
+        /// The peer has said that it has the dictionary.
+        case agreed
+        case toBeOffered
+        case waiting
+    }
+
+    /// Those that are present: at most `Limits.members`.
+    private var members: [ActorID: Known] = [:]
+    private var places: [Address: Place] = [:]
+
+    mutating func show(_ changes: MemberChanges) {
+        for actor in changes.forgotten { set(actor, to: nil) }
+        for row in changes.rows {
+            let known = Known(record: row.record, reads: row.attributes.features.contains(.compression))
+            set(row.record.actor, to: row.state.isPresent ? known : nil)
+        }
+    }
+
+    private mutating func set(_ actor: ActorID, to new: Known?) {
+        let old = members[actor]
+        guard old != new else { return }
+        members[actor] = new
+        if let old { count(old, by: -1) }
+        if let new { count(new, by: 1) }
+    }
+
+    private mutating func count(_ member: Known, by step: Int) {
+        var place = places[member.record.address] ?? Place()
+        if member.reads { place.readers += step } else { place.others += step }
+        // Another process may be there now, which has no dictionary.
+        place.agreement = Agreement()
+        places[member.record.address] = place.readers + place.others == 0 ? nil : place
+    }
+
+    func reads(at address: Address) -> Bool { places[address]?.others == 0 }
+
+    /// How many of those who read have a lesser actor.
+    func rank(of own: ActorID) -> Int { members.count { $0.value.reads && $0.key < own } }
+
+    /// How it stands with a peer and a dictionary. Whoever is told to offer it does.
+    mutating func standing(of address: Address, with number: UInt32, now: Instant) -> Standing {
+        guard var agreement = places[address]?.agreement else { return .waiting }
+        if agreement.number != number { agreement = Agreement(number: number, nextOffer: now) }
+        if agreement.isThere { return .agreed }
+        guard agreement.nextOffer <= now else { return .waiting }
+        agreement.nextOffer = now + agreement.pause
+        agreement.pause = min(agreement.pause * 2, CompressionLimits.offerPauses.upperBound)
+        places[address]?.agreement = agreement
+        return .toBeOffered
+    }
+
+    mutating func note(_ actor: ActorID, has number: UInt32) {
+        if let address = members[actor]?.record.address { places[address]?.agreement = Agreement(number: number, isThere: true) }
+    }
+
+    mutating func noteLack(of actor: ActorID) {
+        guard let address = members[actor]?.record.address, places[address]?.agreement.isThere == true else { return }
+        places[address]?.agreement = Agreement()
+    }
+}

@@ -1,0 +1,19 @@
+import PatinaIO
+import PatinaProtocol
+
+extension NodeDriver: CompressionOutlet {
+    func transmit(_ message: [UInt8], to address: Address) { running?.transport.sendMessage(to: address, message) }
+
+    func refuse(_ session: SessionID?, from address: Address, reason: String) {
+        if let session { running?.transport.resetSession(session) }
+        tell(.malformed(from: address, reason: reason), now: .now)
+    }
+
+    func train(_ training: DictionaryTraining) {
+        startThread(named: "patina-trainer") { [self] in
+            ThreadNumber.current.giveWay()
+            let dictionary = training.run()
+            loop.execute { self.compression?.trained(dictionary, now: .now) }
+        }
+    }
+}

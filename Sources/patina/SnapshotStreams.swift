@@ -1,0 +1,99 @@
+import Glibc
+import PatinaProtocol
+import PatinaRuntime
+import PatinaStore
+import Synchronization
+
+/// The stream of a snapshot on its way to standard output.
+final class SnapshotOutput: Sendable {
+    private let compressor: Mutex<StreamCompressor?>
+
+    init(isCompressed: Bool) { compressor = Mutex(isCompressed ? StreamCompressor() : nil) }
+
+    func write(_ piece: [UInt8]) { Output.bytes(compressor.withLock { $0?.compress(piece) } ?? piece) }
+
+    func finish() {
+        if let last = compressor.withLock({ $0?.finish() }) { Output.bytes(last) }
+        Output.flush()
+    }
+}
+
+/// The stream of a snapshot on its way to a file, which is removed with this unless it is given another name.
+final class SnapshotFile: Sendable {
+    private struct State: ~Copyable {
+        var head: [UInt8] = []
+        var sink: SnapshotSink?
+    }
+
+    private let path: String
+    private let state = Mutex(State())
+
+    init(path: String) { self.path = path }
+
+    func take(_ piece: [UInt8]) throws {
+        try state.withLock { state in
+            var rest = piece[...]
+            if state.sink == nil {
+                let missing = SnapshotHeader.encodedBytes - state.head.count
+                state.head += rest.prefix(missing)
+                rest = rest.dropFirst(missing)
+                guard state.head.count == SnapshotHeader.encodedBytes else { return }
+                guard let header = SnapshotHeader(state.head) else { throw BackupError.damaged(reason: "it does not begin as one") }
+                state.sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path)
+            }
+            if !rest.isEmpty { try state.sink?.append(Array(rest)) }
+        }
+    }
+
+    /// Checks that all of it has come unharmed, and returns its bytes.
+    @discardableResult
+    func finish(as name: String? = nil) throws -> Int64 {
+        try state.withLock { state in
+            guard let sink = state.sink, let header = SnapshotHeader(state.head) else {
+                throw BackupError.damaged(reason: "only \(state.head.count) bytes came")
+            }
+            if let name { try sink.save(as: name) } else { try sink.checkWhole() }
+            return header.byteCount
+        }
+    }
+}
+
+extension SnapshotFile {
+    /// True when a file begins as a stream does, compressed or not, and not as a database.
+    static func isStream(_ path: String) -> Bool {
+        if SnapshotHeader.begins(path) { return true }
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return (try? piece(of: descriptor))?.starts(with: StreamDecompressor.magic) ?? false
+    }
+
+    /// Takes a whole stream, compressed or not, from a file or a pipe.
+    func takeAll(from descriptor: Int32) throws {
+        var piece = try Self.piece(of: descriptor)
+        let decompressor = piece.starts(with: StreamDecompressor.magic) ? StreamDecompressor() : nil
+        while !piece.isEmpty {
+            do {
+                if let decompressor { try decompressor.decompress(piece, take) } else { try take(piece) }
+            } catch let error as MalformedInput {
+                throw BackupError.damaged(reason: error.reason)
+            }
+            piece = try Self.piece(of: descriptor)
+        }
+        try finish()
+        if decompressor?.isWhole == false { throw BackupError.damaged(reason: "its end is missing") }
+    }
+
+    /// Fewer than `SnapshotSource.pieceBytes` at the end only.
+    private static func piece(of descriptor: Int32) throws -> [UInt8] {
+        try [UInt8](unsafeUninitializedCapacity: SnapshotSource.pieceBytes) { buffer, filled in
+            while filled < SnapshotSource.pieceBytes {
+                let count = read(descriptor, buffer.baseAddress.map { $0 + filled }, SnapshotSource.pieceBytes - filled)
+                if count < 0, errno == EINTR { continue }
+                if count < 0 { throw BackupError.damaged(reason: "it cannot be read: \(String(cString: strerror(errno)))") }
+                if count == 0 { return }
+                filled += count
+            }
+        }
+    }
+}

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Prints what compression saves on rows of services and checks, and the processor time that it takes: the table of docs/compression.md.
+# The few files that are measured are compiled as one optimised module, so that the package needs no product for it.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cp scripts/measure/compression.swift "$work/main.swift"
+swiftc -O -wmo -swift-version 6 -package-name patina -module-name PatinaProtocol -suppress-warnings -I Sources/CZstd -o "$work/measure" \
+    Sources/Protocol/Basics/{ActorID,Address,ByteReader,ByteWriter,Fingerprint,Hexadecimal,HybridTimestamp,Instant,Random}.swift \
+    Sources/Protocol/Replication/{CellRun,ChangesetCodec,ChangesetWriter,PackedKey,RowChange,Value,ValueCodec}.swift \
+    Sources/Protocol/Node/Envelope.swift \
+    Sources/Runtime/Compression/{BlockCodec,CompressedFormat,CompressedMessages,CompressionDictionary,CompressionLimits}.swift \
+    Sources/Runtime/Compression/DictionaryTraining.swift Tests/Runtime/Compression/DiscoveryRows.swift "$work/main.swift"
+"$work/measure"

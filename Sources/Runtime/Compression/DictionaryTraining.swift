@@ -34,13 +34,9 @@ struct DictionarySamples {
         case training
     }
 
-    /// A message that is passed on differs at its beginning only.
-    private static let tailBytes = 48
-
     private var state = State.collecting
     private var samples: [[UInt8]] = []
     private var bytes = 0
-    private var tails: Set<[UInt8]> = []
     private var wanted = CompressionLimits.firstSamples
     private var pause = CompressionLimits.trainingPauses.lowerBound
 
@@ -52,7 +48,6 @@ struct DictionarySamples {
         switch state {
         case .resting(let until): if until <= now { state = .collecting }
         case .collecting:
-            guard tails.insert(Array(body.suffix(Self.tailBytes))).inserted else { break }
             let sample = Array(body.prefix(CompressionLimits.sampleBytes))
             samples.append(sample)
             bytes += sample.count
@@ -73,6 +68,6 @@ struct DictionarySamples {
         if case .resting = state { return }
         state = .resting(until: now + pause)
         pause = min(pause * 4, CompressionLimits.trainingPauses.upperBound)
-        (samples, bytes, tails, wanted) = ([], 0, [], CompressionLimits.samples)
+        (samples, bytes, wanted) = ([], 0, CompressionLimits.samples)
     }
 }

@@ -46,7 +46,7 @@ struct DictionaryWord: Equatable {
 /// Which dictionary is meant, and where it stands: of those that were trained, all nodes take the greatest.
 struct DictionaryName: Comparable {
     var fingerprint: Fingerprint
-    /// One more than that of the dictionary which it was found better than. 0: an operator chose it for a node, and no other writes with it.
+    /// One more than that of the dictionary which it has beaten. 0: an operator chose it for a node, and no other writes with it.
     var epoch: UInt64
 
     var isTrained: Bool { epoch > 0 }

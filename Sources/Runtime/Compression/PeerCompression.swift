@@ -30,6 +30,8 @@ final class PeerCompression {
     private let messageBytes: Int
     private var shelf: DictionaryShelf
     private var samples = DictionarySamples()
+    /// One message of an event is enough: the others mostly pass on the same rows.
+    private var hasSampled = false
     /// While a training runs: what its dictionary has to be better than.
     private var rival: DictionaryName?
     private(set) var messages = CompressedMessages()
@@ -72,7 +74,10 @@ final class PeerCompression {
     }
 
     /// All that the node wanted upon an event is done: no message of it goes to anybody else.
-    func forgetMessages() { messages.removeAll() }
+    func forgetMessages() {
+        messages.removeAll()
+        hasSampled = false
+    }
 
     private func compress(_ message: [UInt8], with dictionary: CompressionDictionary?, now: Instant) -> [UInt8] {
         sample(message, now: now)
@@ -163,9 +168,9 @@ final class PeerCompression {
     // MARK: Training
 
     private func sample(_ message: [UInt8], now: Instant) {
-        guard shelf.chosen == nil, message.count >= CompressionLimits.leastBytes,
-            let ripe = samples.add(message.dropFirst(Envelope.overhead), now: now, rank: { peers.rank(of: actor) })
-        else { return }
+        guard !hasSampled, shelf.chosen == nil, message.count >= CompressionLimits.leastBytes else { return }
+        hasSampled = true
+        guard let ripe = samples.add(message.dropFirst(Envelope.overhead), now: now, rank: { peers.rank(of: actor) }) else { return }
         rival = shelf.best?.name
         outlet.train(DictionaryTraining(samples: ripe, rival: shelf.best?.dictionary.bytes, level: level))
     }

@@ -11,7 +11,6 @@ extension NodeDriver: CompressionOutlet {
 
     func train(_ training: DictionaryTraining) {
         startThread(named: "patina-trainer") { [self] in
-            ThreadNumber.current.giveWay()
             let dictionary = training.run()
             loop.execute { self.compression?.trained(dictionary, now: .now) }
         }

@@ -41,6 +41,19 @@ import Testing
         for end in ends { #expect(end.messages == rows && end.compression.counters.dictionaries == 1) }
     }
 
+    @Test("dictionaries: a message for many peers is one sample, and rows that end alike are one each")
+    func samples() {
+        let ends = (1...3).map { CompressionEnd($0) }
+        CompressionEnd.introduce(ends)
+        let messages = rows.map { $0 + rows[0] }
+        for message in messages {
+            ends[0].compression.send(message, to: ends[1].record.address, now: .zero)
+            ends[0].send(message, to: ends[2])
+        }
+        let bodies = messages.prefix(CompressionLimits.firstSamples).map { Array($0.dropFirst(Envelope.overhead)) }
+        #expect(ends[0].trainings.map(\.samples) == [bodies])
+    }
+
     @Test("dictionaries: two that were trained at once become one, also across a node that does not compress")
     func twoBecomeOne() {
         let (writers, between) = ([CompressionEnd(1), CompressionEnd(2)], CompressionEnd(3, isEnabled: false))

@@ -106,6 +106,41 @@ struct PauseTests {
         #expect(try reader.text("SELECT * FROM t") == origin.text("SELECT * FROM t"))
     }
 
+    @Test("pause: a version that is larger than all that may wait is merged after the resumption")
+    func large() throws {
+        let harness = StoreHarness("pause-large")
+        let origin = try harness.store(1, schema: Self.schema, chunkBytes: 100)
+        var options = StoreOptions()
+        options.simulated = true
+        options.identity = harness.actor(2)
+        options.limits.waitingBytes = 400
+        options.wallClock = { [clock = harness.clock] in clock.nanoseconds }
+        let reader = try Store(.memory(name: "\(harness.name)-2"), options: options)
+        _ = try reader.applySchema([SchemaFile(path: "s", text: Self.schema)])
+        reader.take(try origin.pause("t", host: "origin").chunks)
+        let chunks = try origin.run("INSERT INTO t VALUES " + (1...30).map { "(\($0), zeroblob(50))" }.joined(separator: ", ")).chunks
+        let refused = refusals(reader, chunks).map(\.id)
+        #expect(!refused.isEmpty && refused.count < chunks.count)
+        reader.take(try #require(try origin.resume("t")).chunks)
+        try settle(reader, harness)
+        #expect(refusals(reader, chunks.filter { refused.contains($0.id) }).isEmpty)
+        harness.clock.nanoseconds += PauseState.patience
+        try reader.finishUpkeep()
+        #expect(try reader.text("SELECT count(*) FROM t") == ["30"] && reader.waitingVersions == 0)
+        try reader.expectSound()
+    }
+
+    @Test("pause: what a twin writes again has pauses and rows in versions of their own")
+    func reissued() throws {
+        let harness = StoreHarness("pause-reissued")
+        let (origin, newcomer, _) = try stores(harness)
+        _ = try origin.pause("t", host: "origin")
+        try origin.run("INSERT INTO u VALUES (1, 'free')")
+        let last = try #require(try origin.reissue(above: 0))
+        newcomer.take(try origin.serve([.versions(origin.actor, (last - 1)...last)]).chunks)
+        #expect(try newcomer.isPausing && newcomer.text("SELECT v FROM u") == ["free"])
+    }
+
     @Test("pause: beyond the bounds sync is told when to ask, and what waits is merged behind what it brings", arguments: [true, false])
     func bounds(isBrought: Bool) throws {
         let harness = StoreHarness("pause-bounds-\(isBrought)")

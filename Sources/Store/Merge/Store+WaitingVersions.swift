@@ -38,10 +38,11 @@ extension Store {
                 waiting.bytes + chunk.body.count <= options.limits.waitingBytes
                 && (known != nil || waiting.versions < options.limits.waitingVersions)
             if let reason { waitingReasons.note(reason) }
-            guard fits else {
+            // Without a reason the version has waited and can be merged now: its rest has the bounds of any version in part.
+            guard fits || reason == nil else {
                 upkeepState.hasRefused = true
                 throw .statementRefused(
-                    message: "\(reason ?? "its version waits for the schema"); \(waiting.versions)" + RefusedChunk.unfittingMark, sql: "")
+                    message: "\(reason ?? ""); \(waiting.versions)" + RefusedChunk.unfittingMark, sql: "")
             }
             try SchemaBookkeeping.setWaiting(
                 connection, site: site, version: chunk.id.version, bytes: (known ?? 0) + chunk.body.count)

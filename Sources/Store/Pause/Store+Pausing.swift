@@ -60,6 +60,7 @@ extension Store {
         try write(changesMemory: true) { () throws(StoreError) in
             try clocks.fold()
             try ExactValues.unwatch(connection)
+            try forgetIfLost(PauseSwitches.table)
             try connection.execute(PauseSwitches.definition)
             guard let shape = try connection.shape(of: PauseSwitches.table) else { preconditionFailure("the table was made just now") }
             try makeReplicated(shape)

@@ -25,6 +25,11 @@ extension Store {
             return .identityGivenUp
         case .renumber:
             let version = try reissue(above: parting.floor, copy: parting.copy)
+            if version != nil, catalog.hasPauses {
+                // There may be a second one.
+                let ranges = ledger[actor]?.complete.ranges.filter { $0.upperBound > parting.floor } ?? []
+                return .renumbered(ranges.map { .completed(actor, versions: $0) })
+            }
             return .renumbered(version.map { [.completed(actor, versions: $0...$0)] } ?? [])
         }
     }
@@ -93,6 +98,13 @@ extension Store {
 
     private func reissue(site: Int, above floor: UInt64) throws(StoreError) -> UInt64? {
         let rows = try listedRows(of: site, above: floor)
+        guard let switches = catalog.table(named: PauseSwitches.table)?.id else { return try reissue(rows, of: site, above: floor) }
+        // Pauses are known by having a version to themselves.
+        let first = try reissue(rows.filter { $0.table == switches }, of: site, above: floor)
+        return try reissue(rows.filter { $0.table != switches }, of: site, above: floor) ?? first
+    }
+
+    private func reissue(_ rows: [(table: Int64, row: ListedRow)], of site: Int, above floor: UInt64) throws(StoreError) -> UInt64? {
         guard !rows.isEmpty else { return nil }
         let version = try write(changesMemory: true) { () throws(StoreError) -> UInt64? in
             context.stopCapturing()

@@ -198,7 +198,8 @@ struct SchemaReader {
         let created = isTable ? numbers[folded(statement.name)].flatMap { drafts[$0]?.place } : indexes[folded(statement.name)]?.place
         guard let created else {
             let isKnown = droppedTables.contains { folded($0.name) == folded(statement.name) }
-            if isTable, !isKnown { droppedTables.append((statement.name, place)) }
+            // A dump of a database that has had a pause names its table, too.
+            if isTable, !isKnown, folded(statement.name) != PauseSwitches.table { droppedTables.append((statement.name, place)) }
             return
         }
         let what = isTable ? "TABLE" : "INDEX"

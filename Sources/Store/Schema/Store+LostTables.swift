@@ -43,6 +43,11 @@ extension Store {
         }
     }
 
+    /// Lets go of what was known of a table of Patina's own, if it is gone. Within a transaction.
+    func forgetIfLost(_ name: String) throws(StoreError) {
+        for table in try lostTables() where table.name == name { try forget(table) }
+    }
+
     private func lostTables() throws(StoreError) -> [LostTable] {
         let statement = try connection.prepareUncached(
             """

@@ -6,6 +6,8 @@ struct CompressedSessions {
         let peer: Address
         /// False until the envelope is whole.
         var isInPieces = false
+        /// The node has said its last word to this client, and looks at nothing more that it writes.
+        var isIgnored = false
         /// A part of the envelope, or of one piece.
         var buffer: [UInt8] = []
 
@@ -31,7 +33,11 @@ extension PeerCompression {
     }
 
     /// This end writes no more.
-    func finished(_ session: SessionID) { sessions.outgoing[session] = nil }
+    func finished(_ session: SessionID) {
+        sessions.outgoing[session] = nil
+        guard session.initiator == .peer, let incoming = sessions.incoming[session] else { return }
+        (incoming.isIgnored, incoming.buffer) = (true, [])
+    }
 
     /// It was reset, or lost.
     func forget(_ session: SessionID) {
@@ -64,6 +70,7 @@ extension PeerCompression {
 
     func received(_ bytes: [UInt8], in session: SessionID) {
         guard let incoming = sessions.incoming[session] else { return outlet.deliver(.sessionReceived(session, bytes: bytes)) }
+        if incoming.isIgnored { return }
         if incoming.buffer.isEmpty { incoming.buffer = bytes } else { incoming.buffer += bytes }
         if !incoming.isInPieces {
             guard incoming.buffer.count >= Envelope.overhead else { return }

@@ -55,6 +55,26 @@ import Testing
         #expect(!heap.isEmpty || model.isEmpty)
     }
 
+    @Test("heap: hundreds of entries in one tick keep their order while more are added to it")
+    func crowded() {
+        var random = Random(seed: 3)
+        var heap = EventHeap<Int>()
+        var model: [(time: Int64, payload: Int)] = []
+        var now: Int64 = 0
+        for step in 0..<1_500 {
+            if step < 900 {
+                let time = now + Int64(random.below(12)) * 100_000
+                heap.push(step, at: time)
+                model.insert((time, step), at: model.firstIndex { $0.time > time } ?? model.count)
+            }
+            guard step >= 300, !model.isEmpty else { continue }
+            let expected = model.removeFirst()
+            #expect(heap.firstTime == expected.time && heap.pop()?.payload == expected.payload)
+            now = expected.time
+        }
+        #expect(heap.isEmpty)
+    }
+
     @Test("heap: entries that are added while others leave keep their order")
     func interleaved() throws {
         var random = Random(seed: 9)

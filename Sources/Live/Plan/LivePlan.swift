@@ -87,6 +87,9 @@ struct LivePlan: Sendable {
         guard !scenario.hasChaos else {
             throw LiveError("\(file): the live engine cannot make the points of [chaos] strike, because agents have none; take them out")
         }
+        guard !scenario.sharesVersions, !scenario.topology.join.isFormed else {
+            throw LiveError("\(file): real_stores, preloaded and via = \"formed\" are short cuts of the simulator; take them out")
+        }
         if let index = scenario.workloads.firstIndex(where: { $0.kind == .schemaGrowth }) {
             throw LiveError(
                 "\(file): the live engine sends transactions only, and workload \(index + 1), kind schema-growth, gives nodes new schemas, "

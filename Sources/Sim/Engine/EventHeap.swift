@@ -19,9 +19,14 @@ package struct EventHeap<Payload> {
     private static var tickBits: Int64 { 20 }
     /// Ticks of the ring, a power of two.
     private static var ringTicks: Int { 4_096 }
+    /// From so many entries on `near` is long.
+    private static var longTick: Int { 64 }
 
     /// The entries up to the end of the present tick, the first one at the end. Empty only when there are no entries at all.
     private var near: [Key] = []
+    /// A heap of what was added to the present tick while `near` was long: thousands of nodes have tens of thousands of entries in a tick,
+    /// and each insertion would move half of them.
+    private var late: [Key] = []
     /// The present tick.
     private var tick: Int64 = 0
     /// For each tick of the ring the slot of the entry that was added last; -1: none. Holds the ticks behind the present one.
@@ -42,7 +47,8 @@ package struct EventHeap<Payload> {
     package var count: Int { payloads.count - free.count }
     package var isEmpty: Bool { near.isEmpty }
     /// The time of the first entry, in nanoseconds.
-    package var firstTime: Int64? { near.last?.time }
+    package var firstTime: Int64? { isLateFirst ? late[0].time : near.last?.time }
+    private var isLateFirst: Bool { !late.isEmpty && late[0].precedes(near[near.count - 1]) }
 
     package mutating func push(_ payload: consuming Payload, at time: Int64) {
         var key = Key(time: time, sequence: sequence, slot: 0)
@@ -63,7 +69,7 @@ package struct EventHeap<Payload> {
 
     /// Takes the first entry out; nil when there is none.
     package mutating func pop() -> (time: Int64, payload: Payload)? {
-        guard let first = near.popLast() else { return nil }
+        guard let first = isLateFirst ? Self.sink(&late) : near.popLast() else { return nil }
         guard let payload = payloads[Int(first.slot)].take() else { preconditionFailure("an entry of the queue without a payload") }
         free.append(first.slot)
         if near.isEmpty { turn() }
@@ -72,7 +78,9 @@ package struct EventHeap<Payload> {
 
     private mutating func place(_ key: Key) {
         let ahead = key.time >> Self.tickBits - tick
-        if ahead <= 0 {
+        if ahead <= 0, near.count >= Self.longTick {
+            Self.rise(key, in: &late)
+        } else if ahead <= 0 {
             var (low, high) = (0, near.count)
             while low < high {
                 let middle = (low + high) / 2
@@ -85,12 +93,16 @@ package struct EventHeap<Payload> {
             ring[position] = key.slot
             occupied[position / 64] |= 1 << UInt64(position % 64)
         } else {
-            rise(key)
+            Self.rise(key, in: &far)
         }
     }
 
     /// Goes on to the next tick that has entries, once those of the present one are gone.
     private mutating func turn() {
+        guard late.isEmpty else {
+            swap(&near, &late)
+            return near.sort { $1.precedes($0) }
+        }
         if let next = nextTick {
             tick = next
             let position = Int(next) & (Self.ringTicks - 1)
@@ -106,7 +118,7 @@ package struct EventHeap<Payload> {
             tick = first.time >> Self.tickBits
         }
         // What comes within reach of the ring now.
-        while let first = far.first, first.time >> Self.tickBits - tick < Int64(Self.ringTicks) { place(sink()) }
+        while let first = far.first, first.time >> Self.tickBits - tick < Int64(Self.ringTicks) { place(Self.sink(&far)) }
     }
 
     /// The next tick of the ring that has entries.
@@ -126,39 +138,41 @@ package struct EventHeap<Payload> {
         return nil
     }
 
-    // MARK: The heap
+    // MARK: The heaps
 
-    private mutating func rise(_ key: Key) {
-        far.append(key)
-        far.withUnsafeMutableBufferPointer { far in
-            var index = far.count - 1
+    private static func rise(_ key: Key, in heap: inout [Key]) {
+        heap.append(key)
+        heap.withUnsafeMutableBufferPointer { heap in
+            var index = heap.count - 1
             while index > 0 {
                 let parent = (index - 1) / 4
-                guard key.precedes(far[parent]) else { break }
-                far[index] = far[parent]
+                guard key.precedes(heap[parent]) else { break }
+                heap[index] = heap[parent]
                 index = parent
             }
-            far[index] = key
+            heap[index] = key
         }
     }
 
     /// Takes out the first one, which must be there.
-    private mutating func sink() -> Key {
-        let first = far[0]
-        let last = far.removeLast()
-        guard !far.isEmpty else { return first }
-        far.withUnsafeMutableBufferPointer { far in
+    private static func sink(_ heap: inout [Key]) -> Key {
+        let first = heap[0]
+        let last = heap.removeLast()
+        guard !heap.isEmpty else { return first }
+        heap.withUnsafeMutableBufferPointer { heap in
             var index = 0
             while true {
                 let child = 4 * index + 1
-                guard child < far.count else { break }
+                guard child < heap.count else { break }
                 var best = child
-                for other in (child + 1)..<max(child + 1, min(child + 4, far.count)) where far[other].precedes(far[best]) { best = other }
-                guard far[best].precedes(last) else { break }
-                far[index] = far[best]
+                for other in (child + 1)..<max(child + 1, min(child + 4, heap.count)) where heap[other].precedes(heap[best]) {
+                    best = other
+                }
+                guard heap[best].precedes(last) else { break }
+                heap[index] = heap[best]
                 index = best
             }
-            far[index] = last
+            heap[index] = last
         }
         return first
     }

@@ -51,6 +51,10 @@ package final class Host {
     /// It stands still, is slow, or has not caught up since.
     package var isHindered = false
     package var anchor: MemoryAnchor?
+    /// What it has in place of a database; nil where it has one.
+    @exclusivity(unchecked) var light: LightStore?
+    /// Those that follow queries here.
+    @exclusivity(unchecked) var clients: [FollowingClient] = []
     /// Keeps the log of subscriptions while no process has it open.
     var logAnchor: MemoryAnchor?
     var powerLosses = 0
@@ -145,7 +149,8 @@ package final class Host {
 /// A running process: a node and its store.
 package final class Process {
     @exclusivity(unchecked) package var node: Node
-    package let store: Store
+    /// Nil at a machine with a light store.
+    package let store: Store?
     /// Nil where nobody follows a query.
     let followed: FollowedQueries?
     /// The connections beside the writer, where there is a disk.
@@ -156,9 +161,9 @@ package final class Process {
     /// Small databases should meet checkpoints, too.
     var log = LogGrowth(enough: 200)
 
-    package convenience init(node: consuming Node, store: Store) { self.init(node: node, store: store, followed: nil) }
+    package convenience init(node: consuming Node, store: Store?) { self.init(node: node, store: store, followed: nil) }
 
-    init(node: consuming Node, store: Store, followed: FollowedQueries?) {
+    init(node: consuming Node, store: Store?, followed: FollowedQueries?) {
         self.node = node
         self.store = store
         self.followed = followed

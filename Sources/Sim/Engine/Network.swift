@@ -19,8 +19,9 @@ package struct Network {
     /// Rule and regions to the index of the model that they make.
     private var modelIndex: [ModelKey: Int] = [:]
     private var links: [Link] = []
-    /// For each sender the index of its link to each receiver, -1 where there is none yet; empty until it sends.
-    private var rows: [[Int32]]
+    private var index: LinkIndex
+    /// Of `latencyToFarthest`, as far as it was asked for.
+    private var farthest: [Duration?]
     private var partitions: [(occurrence: Int, partition: Partition)] = []
     /// Partitions that are over, and since when.
     private var healed: [(at: Instant, partition: Partition)] = []
@@ -41,7 +42,8 @@ package struct Network {
         placement = scenario.topology.placement
         rules = scenario.links
         self.random = random
-        rows = Array(repeating: [], count: scenario.topology.nodes)
+        index = LinkIndex(nodes: scenario.topology.nodes)
+        farthest = Array(repeating: nil, count: scenario.topology.nodes)
     }
 
     // MARK: Partitions
@@ -197,6 +199,21 @@ package struct Network {
         models[Int(links[link(from: from, to: to)].model)].latency.typical
     }
 
+    /// The typical latency of the slowest link from a machine, whatever faults do and whoever is down.
+    mutating func latencyToFarthest(from: Int) -> Duration {
+        if let known = farthest[from] { return known }
+        // Between the borders of regions and of rules all links are alike. The one behind the sender stands in for it.
+        var borders = [0, from + 1] + placement.indices.dropFirst().filter { placement[$0] != placement[$0 - 1] }
+        for case .nodes(let range) in rules.flatMap({ [$0.from, $0.to] }) { borders += [range.lowerBound, range.upperBound + 1] }
+        var longest = Duration.zero
+        for to in borders where to != from && to < topology.nodes {
+            let model = model(from: from, to: to)
+            longest = max(longest, models[model].latency.typical)
+        }
+        farthest[from] = longest
+        return longest
+    }
+
     mutating func retransmissionTimeout(from: Int, to: Int) -> Duration {
         models[Int(links[link(from: from, to: to)].model)].retransmissionTimeout
     }
@@ -210,12 +227,11 @@ package struct Network {
     }
 
     private mutating func link(from: Int, to: Int) -> Int {
-        if rows[from].isEmpty { rows[from] = Array(repeating: -1, count: topology.nodes) }
-        let known = Int(rows[from][to])
+        let known = index.link(from: from, to: to)
         if known >= 0 { return known }
         let number = UInt64(from) * UInt64(topology.nodes) + UInt64(to)
         links.append(Link(state: LinkState(random: random.fork("link", number)), model: Int32(model(from: from, to: to))))
-        rows[from][to] = Int32(links.count - 1)
+        index.add(links.count - 1, from: from, to: to)
         return links.count - 1
     }
 

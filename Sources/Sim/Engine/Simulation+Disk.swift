@@ -120,7 +120,7 @@ extension Simulation {
 
     /// Whether other nodes that are up have every version that this one has, and keep them when their processes end.
     private func othersHaveAll(of host: Host) -> Bool {
-        guard let ledger = host.process?.store.ledger else { return false }
+        guard let ledger = host.process?.store?.ledger else { return false }
         // A copy of it has the same numbers for other changes.
         guard !hosts.contains(where: { $0 !== host && $0.identity == host.identity }) else { return false }
         return ledger.actors.allSatisfy { actor in
@@ -184,7 +184,7 @@ extension Simulation {
         referee.occurred(.storeFailed, at: host, in: self, ": \(reason)")
         for strike in host.spoilers { strikes.mark(strike) }
         guard let disk = host.disk, disk.isDead || disk.faults != SimulatedDisk.Faults() || host.isDamaged else { return false }
-        guard let failure = failure ?? host.process?.store.failure else { return true }
+        guard let failure = failure ?? host.process?.store?.failure else { return true }
         if disk.isDead {
             losePower(host, disk)
             return true

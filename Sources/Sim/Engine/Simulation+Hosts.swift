@@ -7,11 +7,22 @@ extension Simulation {
     // MARK: Life and death
 
     /// Starts a process on a machine, unless a crash holds it down. A restart finds what the last process committed.
-    package func start(_ host: Host) {
-        guard host.process == nil, clock.now >= host.startAt else { return }
+    package func start(_ host: Host) { if open(host) { begin(host) } }
+
+    /// Makes the process, whose node knows of nothing yet. False when there is no new one.
+    func open(_ host: Host) -> Bool {
+        guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
             for strike in host.holders { strikes.mark(strike) }
-            return
+            return false
+        }
+        if let light = host.light {
+            light.generation += 1
+            let node = makeNode(at: host, store: nil, generation: light.generation, ledger: light.makeLedger(), members: light.members)
+            host.process = Process(node: node, store: nil)
+            host.upSince = clock.now
+            host.diskFree = clock.now
+            return true
         }
         let wall = host.wall
         var options = StoreOptions()
@@ -33,29 +44,10 @@ extension Simulation {
             }
             let store = try Store(try storeLocation(of: host), options: options)
             try applySchema(to: store, of: host)
+            try preload(store, of: host)
             let members = try store.members()
             follow(store.actor, at: host)
-            host.life += 1
-            var seeds = host.nodeRandom.fork("life", UInt64(host.life))
-            var configuration = NodeConfiguration(
-                actor: store.actor, address: host.address, generation: store.generation, bootstrap: host.bootstrap,
-                membership: host.settings.membership, broadcast: host.settings.broadcast, sync: host.settings.sync,
-                limits: host.settings.limits, seed: seeds.next())
-            configuration.cluster = 1
-            configuration.attributes = MemberAttributes(region: scenario.topology.region(of: host.index)?.name)
-            if !host.settings.machine.knowsRegion { configuration.attributes = MemberAttributes() }
-            if scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
-            configuration.chaos = scenario.chaos.configuration
-            store.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
-            host.wire = host.nextWire
-            host.heardSessions = []
-            if host.wire == .laterMinor { configuration.limits.datagramBytes -= Self.laterFieldBytes }
-            if let mutant { mutate(&configuration, by: mutant) }
-            var node = Node(configuration: configuration, ledger: store.ledger, members: members)
-            // A log has all that an agent's node wants.
-            if !showsMembers, nodeLogs == nil { node.hideMembers() }
-            nodeLogs?.begin(
-                host.index, wall: wall.nanoseconds, now: clock.now, configuration: configuration, ledger: store.ledger, members: members)
+            let node = makeNode(at: host, store: store, generation: store.generation, ledger: store.ledger, members: members)
             let followed = try options.feed.map { feed throws(StoreError) in try beginFollowing(at: host, store, feed) }
             host.process = Process(node: node, store: store, followed: followed)
             host.upSince = clock.now
@@ -63,10 +55,40 @@ extension Simulation {
             beginMaintenance(at: host)
             noteSurvivors(of: host)
         } catch {
-            if openingFailed(at: host, error) { return }
+            if openingFailed(at: host, error) { return false }
             storeFailures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
-            return
+            return false
         }
+        return true
+    }
+
+    /// The node of a machine's next life.
+    private func makeNode(at host: Host, store: Store?, generation: UInt64, ledger: VersionLedger, members: [MemberRecord]) -> Node {
+        host.life += 1
+        var seeds = host.nodeRandom.fork("life", UInt64(host.life))
+        var configuration = NodeConfiguration(
+            actor: host.identity, address: host.address, generation: generation, bootstrap: host.bootstrap,
+            membership: host.settings.membership, broadcast: host.settings.broadcast, sync: host.settings.sync,
+            limits: host.settings.limits, seed: seeds.next())
+        configuration.cluster = 1
+        configuration.attributes = MemberAttributes(region: host.settings.machine.knowsRegion ? referee.region(of: host.index) : nil)
+        if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
+        configuration.chaos = scenario.chaos.configuration
+        store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
+        host.wire = host.nextWire
+        host.heardSessions = []
+        if host.wire == .laterMinor { configuration.limits.datagramBytes -= Self.laterFieldBytes }
+        if let mutant { mutate(&configuration, by: mutant) }
+        var node = Node(configuration: configuration, ledger: ledger, members: members)
+        // A log has all that an agent's node wants.
+        if !showsMembers || store == nil, nodeLogs == nil { node.hideMembers() }
+        nodeLogs?.begin(
+            host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, ledger: ledger, members: members)
+        return node
+    }
+
+    /// Lets a process that was just made run.
+    func begin(_ host: Host) {
         trace.record(.started, host: host.index, at: clock.now)
         for strike in host.slowers { strikes.mark(strike) }
         referee.started(host, in: self)
@@ -78,12 +100,12 @@ extension Simulation {
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
         referee.ended(host.index, isStill: host.pausedBy > 0, lastHindered: host.lastHindered, at: clock.now)
-        origins.note(host.identity, process.store.ledger.head(of: host.identity))
+        origins.note(host.identity, host.ownHead)
         trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
         host.process = nil
         process.followed?.abandon()
-        for client in following where client.subscriber.node == host.index { client.disconnected() }
+        for client in host.clients { client.disconnected() }
         endDisk(of: host)
         process.closeStorage()
         referee.metrics.transactionsRefused += UInt64(host.waiting.count)

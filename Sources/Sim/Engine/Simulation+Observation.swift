@@ -19,7 +19,7 @@ extension Simulation: ClusterView {
 
     package func contentDigest(at host: Host) throws(UnreadableContent) -> Fingerprint? {
         do throws(StoreError) {
-            return try host.process?.store.contentFingerprint()
+            return try host.process?.store?.contentFingerprint()
         } catch {
             throw UnreadableContent("\(error)")
         }
@@ -55,8 +55,11 @@ extension Simulation: ClusterView {
 
 extension Host: ObservedNode {
     package var isUp: Bool { process != nil }
-    package var generation: UInt64? { process?.store.generation }
-    package var ledger: VersionLedger? { process?.store.ledger }
+    package var generation: UInt64? { process.flatMap { $0.store?.generation ?? light?.generation } }
+    /// That of a light store is its node's: `Simulation.checkLightStore`.
+    package var ledger: VersionLedger? { process.map { $0.store?.ledger ?? $0.node.ledger } }
+    /// The last version of its own that the store of the present process has.
+    var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.shelf.places(of: identity).count ?? 0) }
     package var believedLedger: VersionLedger? { process?.node.ledger }
     package var status: NodeStatus? { process?.node.status }
     package var limits: Limits { settings.limits }
@@ -70,11 +73,11 @@ extension Simulation {
     /// The regular look: one node at a time, each in its turn.
     package func look() {
         let host = referee.look(at: self)
-        if let store = host.process?.store {
-            checkBookkeeping(of: store, at: host)
+        if let ledger = host.ledger {
+            checkStore(of: host)
             checkOrigin(of: host)
             if referee.checks.watches(.noAcknowledgedWriteLost), !host.hasLostData,
-                let missing = referee.acknowledged.missing(from: store.ledger, onlyHost: host.index)
+                let missing = referee.acknowledged.missing(from: ledger, onlyHost: host.index)
             {
                 referee.checks.violated(.noAcknowledgedWriteLost, at: clock.now, "node:\(host.index) itself lacks \(missing)")
             }
@@ -85,12 +88,14 @@ extension Simulation {
 
     private func checkOrigin(of host: Host) {
         guard referee.checks.watches(.noVersionFromNowhere), let ledger = host.process?.node.ledger else { return }
-        let open = hosts.compactMap { host in
-            host.process.map { (host: host.index, actor: host.identity, head: $0.store.ledger.head(of: host.identity)) }
-        }
+        let open = hosts.filter(\.isUp).map { (host: $0.index, actor: $0.identity, head: $0.ownHead) }
         if let problem = origins.problem(ledger, open: open) {
             referee.checks.violated(.noVersionFromNowhere, at: clock.now, "node:\(host.index) \(problem)")
         }
+    }
+
+    private func checkStore(of host: Host) {
+        if let store = host.process?.store { checkBookkeeping(of: store, at: host) } else { checkLightStore(of: host) }
     }
 
     private func checkBookkeeping(of store: Store, at host: Host) {
@@ -139,9 +144,11 @@ extension Simulation {
             guard let process = host.process else { continue }
             process.node.checkInvariants()
             count(process.node.auditStatus)
-            checkBookkeeping(of: process.store, at: host)
+            checkStore(of: host)
             checkOrigin(of: host)
-            if referee.checks.watches(.ledgerMatchesStore), let problem = LedgerCopy.difference(process.node, process.store) {
+            if referee.checks.watches(.ledgerMatchesStore), let store = process.store,
+                let problem = LedgerCopy.difference(process.node, store)
+            {
                 referee.checks.violated(.ledgerMatchesStore, at: clock.now, "node:\(host.index): \(problem)")
             }
         }
@@ -151,6 +158,7 @@ extension Simulation {
         referee.marks = marks
         referee.finish(self)
         checkOracle()
+        doubtWithoutStores()
         // No message follows that would bring it to the recorder.
         if let first = referee.checks.firstViolation { referee.recorder?.violated(at: first) }
         let metrics = referee.metrics

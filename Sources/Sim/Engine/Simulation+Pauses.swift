@@ -58,14 +58,14 @@ extension Simulation {
     ) -> ActorVersion? {
         for node in nodes {
             let host = hosts[node]
-            guard let process = host.process, host.pausedBy == 0 else { continue }
+            guard let process = host.process, let store = process.store, host.pausedBy == 0 else { continue }
             do throws(StoreError) {
-                guard let outcome = try act(process.store, "node:\(node)") else { continue }
+                guard let outcome = try act(store, "node:\(node)") else { continue }
                 chargeSyncs(to: host)
                 committed(PlannedTransaction(node: node), outcome, process, at: host)
                 scheduleUpkeep(of: host)
                 scheduleTurn(at: host)
-                return outcome.version.map { ActorVersion(process.store.actor, $0) }
+                return outcome.version.map { ActorVersion(store.actor, $0) }
             } catch {
                 // This node's schema lacks the table.
                 if case .statementRefused = error { continue }

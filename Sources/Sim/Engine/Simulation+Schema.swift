@@ -6,11 +6,11 @@ extension Simulation {
     func changeSchema(of host: Host, to change: SchemaChange) {
         host.schemaChange = change
         host.lacksRoomForSchema = false
-        guard let process = host.process else { return }
+        guard let store = host.process?.store else { return }
         defer { if mutant == .backfillSent { backfill(host) } }
         do throws(StoreError) {
-            _ = try process.store.applySchema(change.files, allowDestructive: change.allowDestructive)
-            noteSchema(of: process.store, at: host)
+            _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive)
+            noteSchema(of: store, at: host)
         } catch {
             // Whoever rolls the schema out is told, makes room, and does it again.
             host.lacksRoomForSchema = error.isOutOfSpace && host.disk?.faults.capacity != nil
@@ -50,10 +50,10 @@ extension Simulation {
     }
 
     package func storeUpkeep(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process, mutant != .waitingForgotten else { return }
+        guard host.life == life, let store = host.process?.store, mutant != .waitingForgotten else { return }
         host.isUpkeepScheduled = false
         do throws(StoreError) {
-            let done = try process.store.upkeep()
+            let done = try store.upkeep()
             trace.record(.upkeep, host: host.index, at: clock.now)
             trace.record(number: UInt64(done.changes.count))
             if !done.changes.isEmpty, mutant != .waitingNotTold { deliver(.storeChanged(done.changes), to: host) }

@@ -35,15 +35,15 @@ extension Simulation {
 
     /// The work takes effect when it finishes: a crash before that leaves no trace of it.
     package func storeFinishes(_ operation: StoreOperation, _ token: StoreToken, at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
+        guard host.life == life, host.isUp else { return }
         let result: StoreResult
         if let mutant {
             let asked = mutated(operation, by: mutant)
-            let answer = asked.map { process.perform($0) } ?? pretended(operation)
+            let answer = asked.map { host.perform($0) } ?? pretended(operation)
             guard let told = mutated(answer, at: host, by: mutant) else { return }
             result = told
         } else {
-            result = process.perform(operation)
+            result = host.perform(operation)
         }
         chargeSyncs(to: host)
         trace.record(.stored, host: host.index, at: clock.now)
@@ -83,10 +83,10 @@ extension Simulation {
     }
 
     func storeMaintains(at host: Host, life: Int) {
-        guard host.life == life, let process = host.process else { return }
+        guard host.life == life, let store = host.process?.store else { return }
         if let step = host.plan.next(now: clock.now), case .task(let task) = step {
             do throws(StoreError) {
-                let hasMore = try process.store.maintain(task)
+                let hasMore = try store.maintain(task)
                 host.plan.done(step, hasMore: hasMore, now: clock.now)
                 trace.record(.upkeep, host: host.index, at: clock.now)
             } catch {
@@ -126,9 +126,17 @@ extension Simulation {
     }
 }
 
+extension Host {
+    fileprivate func perform(_ operation: StoreOperation) -> StoreResult {
+        if let light { return light.perform(operation, wall: wall.nanoseconds) }
+        guard let process, let store = process.store else { preconditionFailure("a machine that is asked has a store of either kind") }
+        return process.perform(operation, on: store)
+    }
+}
+
 extension Process {
     /// Reads go beside the writer where there is a disk, on a connection that stays.
-    fileprivate func perform(_ operation: StoreOperation) -> StoreResult {
+    fileprivate func perform(_ operation: StoreOperation, on store: Store) -> StoreResult {
         guard case .read(let request) = operation, store.leavesCheckpoints, !request.needsWriter else { return store.perform(operation) }
         do throws(StoreError) {
             if reader == nil { reader = try store.makeReader() }
@@ -138,9 +146,13 @@ extension Process {
         }
     }
 
-    fileprivate func isLogLong() -> Bool { store.leavesCheckpoints && log.needsCheckpoint(pages: store.logPages) }
+    fileprivate func isLogLong() -> Bool {
+        guard let store else { return false }
+        return store.leavesCheckpoints && log.needsCheckpoint(pages: store.logPages)
+    }
 
     fileprivate func moveLog() throws(StoreError) {
+        guard let store else { return }
         if checkpointer == nil { checkpointer = try store.makeCheckpointer() }
         guard let outcome = try checkpointer?.run(), outcome.waitingPages > 0, outcome.isLeftToWriter else { return }
         _ = try store.finishCheckpoint()
@@ -150,6 +162,6 @@ extension Process {
     func closeStorage() {
         reader?.close()
         checkpointer?.close()
-        store.close()
+        store?.close()
     }
 }

@@ -49,13 +49,7 @@ extension Simulation {
         let group = Array(host.waiting.prefix(count))
         host.waiting.removeFirst(count)
         if mutant != nil, pretendsToCommit(group[0], at: host) { return }
-        var next = 0
-        let results = process.store.transactTogether {
-            defer { next += 1 }
-            return next < count ? SharedTransaction(group[next].statements) : nil
-        }
-        chargeSyncs(to: host)
-        for point in process.store.chaos.takeStruck() { referee.metrics.struck(point) }
+        let results = commit(group, process, at: host)
         // Before the process that a failure may end is gone, and with it the name under which it writes.
         let writer = host.writer
         for (index, (transaction, result)) in zip(group, results).enumerated() {
@@ -70,6 +64,23 @@ extension Simulation {
         guard host.life == life, host.isUp else { return }
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
+    }
+
+    private func commit(_ group: [PlannedTransaction], _ process: Process, at host: Host) -> [Result<TransactionOutcome, StoreError>] {
+        guard let store = process.store else {
+            guard let light = host.light else { preconditionFailure("a process has a store of either kind") }
+            let chunkBytes = host.settings.limits.chunkBytes
+            return group.map { .success(light.transact($0, as: host.identity, wall: host.wall.nanoseconds, chunkBytes: chunkBytes)) }
+        }
+        var next = 0
+        let results = store.transactTogether {
+            defer { next += 1 }
+            return next < group.count ? SharedTransaction(group[next].statements) : nil
+        }
+        if let shelf { for case .success(let outcome) in results where outcome.version != nil { shelf.add(outcome.chunks) } }
+        chargeSyncs(to: host)
+        for point in store.chaos.takeStruck() { referee.metrics.struck(point) }
+        return results
     }
 
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
@@ -99,13 +110,14 @@ extension Simulation {
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
         noteForOracle(outcome.chunks, version: version, by: host)
         noteForPauses(rows, version: version, by: host)
-        if host.disk != nil {
-            let actor = process.store.actor
+        if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)
             if let reuse { referee.occurred(.versionReused, at: host, in: self, ": \(reuse)") }
         }
         referee.acknowledged.record(host: host.writer, actor: host.identity, version: version, rows: rows)
         referee.committed(version: version, by: host.index, at: clock.now)
+        referee.metrics.lightBound.record(network.latencyToFarthest(from: host.index))
+        awaitEvents(host.identity, version, at: host)
         if let mutant {
             guard let chunks = mutated(committed: outcome.chunks, by: mutant) else { return }
             deliver(.transactionCommitted(chunks), to: host)

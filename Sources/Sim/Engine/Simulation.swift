@@ -27,6 +27,10 @@ public final class Simulation {
     private(set) var following: [FollowingClient] = []
     package var oracle = OracleLog()
     package var versions = VersionRegister()
+    /// Nil unless there are light stores or preloaded rows.
+    let shelf: VersionShelf?
+    /// The light store that was found last to be what its node believes, and that node's digest.
+    var soundLight: (bits: [UInt64], digest: Fingerprint)?
     var origins = VersionOrigin()
     package var losses = SchemaLosses()
     /// Some node gets other schema files.
@@ -88,12 +92,16 @@ public final class Simulation {
         hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         showsMembers = scenario.showsMembers
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
+        shelf = scenario.sharesVersions ? VersionShelf(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
         var cuts = root.fork("session cuts")
         cutSeed = cuts.next()
         oracle.tombstoneRetention = scenario.node.machine.tombstoneRetention
-        following = workloads.subscribers.map { FollowingClient($0) }
         makeHosts(root.fork("host"))
+        dealOutStores(root.fork("stores"))
+        preload()
+        following = workloads.subscribers.filter { hosts[$0.node].light == nil }.map { FollowingClient($0) }
+        for client in following { hosts[client.subscriber.node].clients.append(client) }
         scheduleEverything()
     }
 
@@ -135,7 +143,10 @@ public final class Simulation {
     }
 
     private func scheduleEverything() {
-        for host in hosts { heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds) }
+        // The first of a cluster that is formed starts all.
+        for host in hosts.prefix(scenario.topology.join.isFormed ? 1 : hosts.count) {
+            heap.push(.hostStarts(host.index), at: host.startAt.nanoseconds)
+        }
         for (index, occurrence) in faults.occurrences.enumerated() {
             heap.push(.faultStarts(occurrence: index), at: occurrence.start.nanoseconds)
             if let end = occurrence.end { heap.push(.faultEnds(occurrence: index), at: end.nanoseconds) }
@@ -169,7 +180,7 @@ public final class Simulation {
     /// Lets something happen now.
     package func handle(_ happening: consuming Happening) {
         switch happening {
-        case .hostStarts(let index): start(hosts[index])
+        case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
         case .timer(let index, let life, let timer):
             let host = hosts[index]
             guard host.life == life, host.isUp else { return }
@@ -261,7 +272,9 @@ public final class Simulation {
             case .resetSession(let id): resetSession(id, at: host)
             case .store(let operation, let token): startStore(operation, token, at: host)
             case .showMembers(let changes): if showsMembers { showMembers(changes, at: host) }
-            case .notify(let notice): referee.noticed(notice, at: host, in: self)
+            case .notify(let notice):
+                referee.noticed(notice, at: host, in: self)
+                if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice { awaitEvents(actor, version, at: host) }
             case .measure(let measurement): referee.measured(measurement, at: host, in: self)
             }
         }

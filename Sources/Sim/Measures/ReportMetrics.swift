@@ -10,12 +10,12 @@ package enum ReportMetrics {
     package static let names = all.map(\.name)
 
     /// What the simulator alone counts: connections and queues are the kernel's and QUIC's in a live run.
-    package static let onlySimulated: Set<String> = [
+    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics).map(\.name)).union([
         "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
         "network.sessions", "transactions.waiting", "tables.merged_while_paused",
-    ]
+    ])
 
-    package static let distributions = [propagation, undisturbed, coverage, confirmation, catchUp, detection]
+    package static let distributions = [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp, detection]
 
     private static let propagation = DistributionDefinition<RunMetrics>(
         "propagation", "a write is acknowledged … it is visible at another node; once for each that was up then",
@@ -27,6 +27,15 @@ package enum ReportMetrics {
     private static let coverage = DistributionDefinition<RunMetrics>(
         "coverage", "a write is acknowledged … it is visible at the last node that was up then", [.count, .p50, .p99]
     ) { $0.coverage }
+    private static let lightBound = DistributionDefinition<RunMetrics>(
+        "light_bound", "a write is acknowledged … it could be at the farthest node, sent there at once over a link of typical latency",
+        [.count, .p50, .p99]
+    ) { $0.lightBound }
+    private static let subscription = DistributionDefinition<RunMetrics>(
+        "subscription",
+        "a write is acknowledged … a client that follows a query has the events up to it; once for each whose result has changed meanwhile",
+        [.count, .p50, .p99, .max]
+    ) { $0.subscription }
     private static let confirmation = DistributionDefinition<RunMetrics>(
         "confirmation", "a write is acknowledged … its writer knows that as many others have it as its client asked for",
         [.count, .p50, .p99]
@@ -41,7 +50,7 @@ package enum ReportMetrics {
     ) { $0.detection }
 
     private static let latencies: [MetricDefinition<RunMetrics>] =
-        propagation.metrics + undisturbed.metrics + coverage.metrics + confirmation.metrics + catchUp.metrics + [
+        [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp].flatMap(\.metrics) + [
             MetricDefinition("catch_up.unfinished", "heals and restarts that the cluster had not recovered from at the end") {
                 Double($0.catchUpsUnfinished)
             }

@@ -40,6 +40,8 @@ package struct RunMetrics {
     package private(set) var propagation = Histogram()
     package private(set) var undisturbed = Histogram()
     package private(set) var coverage = Histogram()
+    package var lightBound = Histogram()
+    package var subscription = Histogram()
     package var catchUp = Histogram()
     package var catchUpsUnfinished: UInt64 = 0
     package private(set) var detection = Histogram()
@@ -90,14 +92,19 @@ package struct RunMetrics {
     package mutating func applied(
         version: UInt64, of origin: Int, at now: Instant, upSince: Instant, quietSince: Instant?
     ) -> Duration? {
-        guard let start = acknowledgements[origin][version]?.at, upSince <= start else { return nil }
+        guard let place = acknowledgements[origin].index(forKey: version) else { return nil }
+        let start = acknowledgements[origin].values[place].at
+        guard upSince <= start else { return nil }
         let latency = now - start
         propagation.record(latency)
         if let quietSince, quietSince < start { undisturbed.record(latency) }
-        acknowledgements[origin][version]?.awaited -= 1
-        if acknowledgements[origin][version]?.awaited == 0 { coverage.record(latency) }
+        acknowledgements[origin].values[place].awaited -= 1
+        if acknowledgements[origin].values[place].awaited == 0 { coverage.record(latency) }
         return latency
     }
+
+    /// When a version was acknowledged; nil when it never was.
+    package func acknowledgement(of version: UInt64, by node: Int) -> Instant? { acknowledgements[node][version]?.at }
 
     /// A client waits until so many others have a version.
     package mutating func wants(_ holders: Int, of version: UInt64, by node: Int) { acknowledgements[node][version]?.wanted = holders }

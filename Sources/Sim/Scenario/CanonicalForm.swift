@@ -28,10 +28,12 @@ extension Scenario {
         if !topology.regions.isEmpty { text.line("place", quoted: topology.place.rawValue) }
         let via =
             switch topology.join.via {
+            case _ where topology.join.isFormed: "formed"
             case .first: "first"
             case .random(let count): "\(count) random"
             }
         text.line("join", raw: "{ via = \(TOMLText.quote(via)), over = \(TOMLText.quote(Quantity.print(topology.join.over))) }")
+        if let real = topology.realStores { text.line("real_stores", real) }
         for rule in links { text.append(rule) }
         text.header("[node]")
         for key in NodeKey.all { text.line(key.name, raw: key.text(node)) }
@@ -108,6 +110,7 @@ private struct Canonical {
         if let schema = workload.schema { line("schema", quoted: schema) }
         if let query = workload.query { line("query", quoted: query) }
         if workload.confirmations > 0 { line("confirm", workload.confirmations) }
+        if workload.isPreloaded { line("preloaded", raw: "true") }
     }
 
     mutating func append(_ fault: Fault) {

@@ -125,6 +125,8 @@ public struct Workload: Hashable, Sendable {
     public var confirmations: Int
     /// Index into the scenario's tables.
     package var shape = 0
+    /// Every service is registered before the run begins, and all nodes know.
+    package var isPreloaded = false
 
     /// What its transactions do. A new kind is a case here and a `WorkloadScript`.
     public enum Kind: String, Hashable, Sendable, CaseIterable {

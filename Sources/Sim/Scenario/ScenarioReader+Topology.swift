@@ -6,7 +6,7 @@ extension ScenarioReader {
     // MARK: [topology]
 
     func readTopology() throws(ScenarioError) -> Topology {
-        guard let table = try top.table("topology", allowed: ["nodes", "regions", "place", "join"]) else {
+        guard let table = try top.table("topology", allowed: ["nodes", "regions", "place", "join", "real_stores"]) else {
             throw ScenarioError(file: source.file, line: nil, message: "[topology] with a number of nodes is required")
         }
         guard let nodes = try table.integer("nodes", in: 1...Self.nodesMaximum) else {
@@ -15,15 +15,20 @@ extension ScenarioReader {
         var topology = Topology(nodes: nodes)
         topology.regions = try readRegions(table)
         topology.place = try table.choice("place", Topology.Place.self) ?? .weighted
+        topology.realStores = try table.integer("real_stores", in: 1...Self.nodesMaximum)
         if let join = try table.table("join", allowed: ["via", "over"]) {
             if let via = try join.string("via") {
                 switch (via, Selector.parse(via)) {
                 case ("first", _): topology.join.via = .first
+                case ("formed", _): (topology.join.isFormed, topology.join.over) = (true, .zero)
                 case (_, .random(let count)): topology.join.via = .random(count)
-                default: throw join.error("via", "via = \"\(via)\" is not understood; expected \"first\" or \"3 random\"")
+                default: throw join.error("via", "via = \"\(via)\" is not understood; expected \"first\", \"3 random\" or \"formed\"")
                 }
             }
             if let over = try join.duration("over") { topology.join.over = over }
+            guard !topology.join.isFormed || topology.join.over == .zero else {
+                throw join.error("over", "the nodes of a cluster that is formed start at once: take over out")
+            }
         }
         return topology
     }

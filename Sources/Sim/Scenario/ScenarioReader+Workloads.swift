@@ -6,7 +6,7 @@ extension ScenarioReader {
     // MARK: [[workload]]
 
     private static let workloadKeys = [
-        "kind", "table", "rate", "every", "keys", "at", "from", "to", "rows", "row", "columns", "schema", "query", "confirm",
+        "kind", "table", "rate", "every", "keys", "at", "from", "to", "rows", "row", "columns", "schema", "query", "confirm", "preloaded",
     ]
 
     func readWorkloads() throws(ScenarioError) -> [Workload] {
@@ -31,7 +31,7 @@ extension ScenarioReader {
                 rows: try table.integer("rows", in: 1...100_000) ?? 1, rowBytes: try table.bytes("row") ?? kind.usualRowBytes,
                 columns: try table.choice("columns", Workload.Columns.self) ?? .all,
                 schema: try table.string("schema"), query: try table.string("query"),
-                confirmations: try table.integer("confirm", in: 0...10_000) ?? 0)
+                confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false)
             guard workload.rowBytes <= 1_048_576 else { throw table.error("row", "a row may have at most 1MiB") }
             guard workload.rows * workload.rowBytes <= 268_435_456 else {
                 throw table.error("rows", "a transaction may have at most 256MiB: \(workload.rows) rows of \(workload.rowBytes) bytes")
@@ -54,6 +54,7 @@ extension ScenarioReader {
         }
         if kind != .subscribe, workload.query != nil { throw table.error("query", "only a workload of kind subscribe follows a query") }
         if kind == .subscribe, workload.confirmations > 0 { throw table.error("confirm", "a workload of kind subscribe writes nothing") }
+        if kind != .service, workload.isPreloaded { throw table.error("preloaded", "only a workload of kind service has preloaded rows") }
         guard kind == .schemaGrowth else { return }
         guard workload.table == GrowthScript.table else { throw table.error("table", "schema-growth has a table of its own") }
         guard workload.at == .all else { throw table.error("at", "a schema grows at all nodes") }

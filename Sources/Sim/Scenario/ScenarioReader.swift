@@ -96,6 +96,7 @@ package struct ScenarioReader {
             probe: probes.first { $0.schema == schema })
         try validate(scenario)
         try validateTogether(scenario)
+        try validateShortCuts(scenario)
         return scenario
     }
 

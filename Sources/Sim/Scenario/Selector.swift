@@ -51,7 +51,9 @@ public enum Selector: Hashable, Sendable {
         switch self {
         case .all, .rest: return free
         case .nodes(let range): return free.filter { range.contains($0) }
-        case .region(let name): return free.filter { topology.region(of: $0)?.name == name }
+        case .region(let name):
+            let placement = topology.placement
+            return placement.isEmpty ? [] : free.filter { topology.regions[placement[$0]].name == name }
         case .random(let count): return Selector.draw(count, from: free, using: &random)
         case .share(let share):
             let count = share == 0 ? 0 : max(1, (topology.nodes * Int(share) + 500_000) / 1_000_000)

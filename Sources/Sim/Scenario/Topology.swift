@@ -7,6 +7,8 @@ public struct Topology: Hashable, Sendable {
     public var regions: [Region] = []
     public var place = Place.weighted
     public var join = Join()
+    /// So many nodes keep their rows in SQLite, and the others are light: they hold sets of versions. Nil: all keep rows.
+    package var realStores: Int?
 
     /// How nodes are dealt out to regions; those of one region follow each other.
     public enum Place: String, Hashable, Sendable, CaseIterable {
@@ -39,6 +41,8 @@ public struct Topology: Hashable, Sendable {
         public var via = Via.random(3)
         /// The nodes start one after the other, evenly spread over this time.
         public var over: Duration = .seconds(1)
+        /// All start at once and know each other; `via` is for those that are started again.
+        package var isFormed = false
 
         public enum Via: Hashable, Sendable {
             /// Everybody knows node 0.

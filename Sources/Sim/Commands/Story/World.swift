@@ -187,8 +187,8 @@ public final class World {
 
     private func transact(_ statements: [Statement], at node: Int) throws {
         let host = simulation.hosts[node]
-        guard let process = host.process else { throw Mishap(description: "node \(node) is down and takes no writes") }
-        let outcome = try process.store.transact(statements)
+        guard let store = host.process?.store else { throw Mishap(description: "node \(node) is down and takes no writes") }
+        let outcome = try store.transact(statements)
         guard !outcome.chunks.isEmpty else { return }
         simulation.deliver(.transactionCommitted(outcome.chunks), to: host)
     }

@@ -110,7 +110,8 @@ private struct SwarmDraw {
         let first = scenario.warmup.nanoseconds / 1_000_000_000
         let last = (scenario.duration - scenario.drain).nanoseconds / 1_000_000_000
         var added: [DocumentValue] = []
-        for kind in DrawnFaultKind.all + (scenario.node.machine.synchronous == .full ? DrawnFaultKind.disks : []) {
+        let breaksDisks = scenario.node.machine.synchronous == .full && !scenario.sharesVersions
+        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) {
             var random = random.fork("fault \(kind.name)")
             guard random.chance(partsPerMillion: faults.kinds), first < last else { continue }
             for second in first..<last where random.chance(partsPerMillion: faults.strike) && added.count < Self.faultsMaximum {

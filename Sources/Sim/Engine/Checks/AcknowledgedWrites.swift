@@ -61,6 +61,9 @@ package struct AcknowledgedWrites {
         self.shapes = shapes
     }
 
+    /// Not lazily: that would hold a copy of all rows while one of them is changed, and so copy them for every write.
+    private func unified(_ writes: [RowWrite]) -> [RowWrite] { writes.map { unified($0) } }
+
     /// The write as one of the table's first shape.
     private func unified(_ write: RowWrite) -> RowWrite {
         guard write.table < shapes.count else { return write }
@@ -86,8 +89,8 @@ package struct AcknowledgedWrites {
     /// Notes a transaction. Versions of one host come in ascending order.
     package mutating func record(host: Int, actor: ActorID, version: UInt64, rows written: [RowWrite]) {
         versions[host, default: (actor, IntervalSet())].versions.insert(version)
-        for write in written.lazy.map(unified) {
-            self.rows[RowKey(table: write.table, key: write.key), default: []].append(Entry(host: host, version: version, write: write))
+        for write in unified(written) {
+            rows[RowKey(table: write.table, key: write.key), default: []].append(Entry(host: host, version: version, write: write))
         }
     }
 
@@ -98,12 +101,12 @@ package struct AcknowledgedWrites {
 
     /// Takes rows out of the judgement: nobody knows whether these writes happened.
     package mutating func exempt(_ writes: [RowWrite]) {
-        for write in writes.lazy.map(unified) { exempted.insert(RowKey(table: write.table, key: write.key)) }
+        for write in unified(writes) { exempted.insert(RowKey(table: write.table, key: write.key)) }
     }
 
     /// Notes a transaction of which nobody knows whether it was committed.
     mutating func recordUncertain(host: Int, rows written: [RowWrite]) {
-        for write in written.lazy.map(unified) {
+        for write in unified(written) {
             rows[RowKey(table: write.table, key: write.key), default: []].append(Entry(host: host, version: nil, write: write))
         }
     }

@@ -14,13 +14,17 @@ package struct GoalTracker {
         self.begun = begun
         covered = Array(repeating: 0, count: nodes)
         var union: [ActorID: IntervalSet] = [:]
+        // Nearly all that a ledger has are the versions from 1 on; as sets they would cost memory of their own, n² times.
+        var contiguous: [ActorID: UInt64] = [:]
         var seen: Set<Fingerprint> = []
         for ledger in ledgers where seen.insert(ledger.fingerprint).inserted {
             for actor in ledger.actors {
-                guard let complete = ledger[actor]?.complete, !complete.isEmpty else { continue }
-                union[actor, default: IntervalSet()].insert(complete)
+                guard let entry = ledger[actor] else { continue }
+                if entry.contiguous > contiguous[actor] ?? 0 { contiguous[actor] = entry.contiguous }
+                if !entry.beyond.isEmpty { union[actor, default: IntervalSet()].insert(entry.beyond) }
             }
         }
+        for actor in contiguous.keys.sorted() { union[actor, default: IntervalSet()].insert(1...(contiguous[actor] ?? 1)) }
         target = union.keys.sorted().map { ($0, union[$0] ?? IntervalSet()) }
     }
 
@@ -33,9 +37,9 @@ package struct GoalTracker {
     package mutating func missing(at node: Int, _ ledger: VersionLedger) -> String? {
         while covered[node] < target.count {
             let (actor, versions) = target[covered[node]]
-            let known = ledger[actor]?.complete ?? IntervalSet()
-            guard versions.ranges.allSatisfy({ known.contains($0) }) else {
-                return "\(versions.subtracting(known)) of \(actor)"
+            let entry = ledger[actor] ?? VersionLedger.Entry()
+            guard versions.ranges.allSatisfy({ entry.incomplete(in: $0).isEmpty }) else {
+                return "\(versions.subtracting(entry.complete)) of \(actor)"
             }
             covered[node] += 1
         }

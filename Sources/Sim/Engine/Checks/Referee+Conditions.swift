@@ -44,7 +44,7 @@ extension Referee {
             return switch selector {
             case .all: true
             case .nodes(let range): range.contains(node)
-            case .region(let name): scenario.topology.region(of: node)?.name == name
+            case .region(let name): region(of: node) == name
             case .random, .share, .rest: preconditionFailure("a condition selects the same nodes in every run: read so")
             }
         case .up(let role): return node(role).map { cluster.observed[$0].isUp } ?? false

@@ -43,8 +43,10 @@ extension Referee {
         }
         func lost(_ node: Int, _ what: String) { checks.violated(.noAcknowledgedWriteLost, at: cluster.now, "node:\(node)\(what)") }
         var verified: Set<Fingerprint> = []
+        var whole: Set<Fingerprint> = []
         for node in cluster.observed {
-            if let missing = node.ledger.flatMap({ acknowledged.missing(from: $0) }) {
+            // Equal ledgers need one look only.
+            if let ledger = node.ledger, !whole.contains(ledger.fingerprint), let missing = acknowledged.missing(from: ledger) {
                 guard lostEverywhere(cluster) == nil else { return lost(node.index, " lacks what no live node has: \(missing)") }
                 guard isBusy(node) else { return lost(node.index, " lacks what others have: \(missing)") }
                 checks.doubted(
@@ -53,6 +55,7 @@ extension Referee {
                         + "with a longer run.drain the run shows whether it gets them")
                 continue
             }
+            if let ledger = node.ledger { whole.insert(ledger.fingerprint) }
             do throws(UnreadableContent) {
                 // Nodes with equal rows need one look only.
                 guard let digest = try cluster.contentDigest(at: node), verified.insert(digest).inserted else { continue }
@@ -116,7 +119,7 @@ extension Referee {
             }
             right += present
             all += up - 1 + wrong
-            let missing = Self.missing(in: ledger, of: metrics.versionsAcknowledged)
+            let missing = Self.missing(in: ledger, of: preloadedVersions + metrics.versionsAcknowledged)
             worst = max(worst, missing)
             total += missing
         }

@@ -10,8 +10,12 @@ package final class Referee {
     @exclusivity(unchecked) package var metrics: RunMetrics
     @exclusivity(unchecked) package var checks: CheckBoard
     package var acknowledged: AcknowledgedWrites
-    private var applications = AppliedOnce()
     var paused = PausedWrites()
+    /// Versions that every node has had from the beginning.
+    var preloadedVersions: UInt64 = 0
+    /// Nil unless a check asks: it is a second ledger for each node.
+    @exclusivity(unchecked) private var applications: AppliedOnce?
+    private let placement: [Int]
     private var departures = Departures()
     private var incarnations = Incarnations()
     /// Faults that are active at present, and when the last one ended.
@@ -34,10 +38,15 @@ package final class Referee {
     package init(scenario: Scenario, faults: FaultPlan) {
         self.scenario = scenario
         self.faults = faults
+        placement = scenario.topology.placement
+        applications = scenario.checks.contains(.always(.noDuplicateApply)) ? AppliedOnce() : nil
         metrics = RunMetrics(nodes: scenario.topology.nodes)
         acknowledged = AcknowledgedWrites(tables: scenario.tables)
         checks = CheckBoard(checks: scenario.checks, faults: faults, end: .zero + scenario.duration)
     }
+
+    /// The name of a node's region; nil where there are none.
+    func region(of node: Int) -> String? { placement.isEmpty ? nil : scenario.topology.regions[placement[node]].name }
 
     // MARK: What happens to nodes
 
@@ -93,7 +102,7 @@ package final class Referee {
         }
         switch notice {
         case .versionApplied(let origin, let version):
-            if applications.record(origin, version, at: node.index, life: node.life) {
+            if applications?.record(origin, version, at: node.index, life: node.life) == true {
                 checks.violated(.noDuplicateApply, at: now, "node:\(node.index) applied version \(version) of \(origin) twice")
             }
             if !paused.isEmpty, paused.holds(ActorVersion(origin, version)) { metrics.mergedWhilePaused += 1 }

@@ -16,9 +16,11 @@ package struct VersionOrigin {
 
     /// - Parameter open: the identities of the open stores, and the last version of its own that each has. Copies of a machine share one.
     package func problem(_ ledger: VersionLedger, open: [(host: Int, actor: ActorID, head: UInt64)]) -> String? {
+        var heads = highest
+        for (_, actor, head) in open { heads[actor] = max(heads[actor] ?? 0, head) }
         for (host, actor, _) in open {
             let known = ledger.head(of: actor)
-            let own = open.reduce(highest[actor] ?? 0) { $1.actor == actor ? max($0, $1.head) : $0 }
+            let own = heads[actor] ?? 0
             if known > own { return "knows version \(known) of node:\(host), which never had more than \(own)" }
         }
         return nil

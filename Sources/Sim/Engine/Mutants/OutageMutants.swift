@@ -27,17 +27,17 @@ extension Simulation {
 
     /// Writes something into the columns that a table has and no workload knows.
     func backfill(_ host: Host) {
-        guard let process = host.process else { return }
+        guard let store = host.process?.store else { return }
         for table in workloads.tables {
             do throws(StoreError) {
-                let reader = try process.store.makeReader()
+                let reader = try store.makeReader()
                 defer { reader.close() }
                 let known = (table.keys + table.values).map(\.name)
                 let cursor = try reader.prepare(Statement("SELECT * FROM \(WorkloadTable.quote(table.name)) LIMIT 0"))
                 let added = cursor.columns.filter { !known.contains($0) }
                 for name in added {
                     let sql = "UPDATE \(WorkloadTable.quote(table.name)) SET \(WorkloadTable.quote(name)) = ''"
-                    let outcome = try process.store.transact([Statement(sql)])
+                    let outcome = try store.transact([Statement(sql)])
                     if outcome.version != nil { deliver(.transactionCommitted(outcome.chunks), to: host) }
                 }
             } catch {

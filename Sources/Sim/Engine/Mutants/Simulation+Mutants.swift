@@ -101,8 +101,8 @@ extension Simulation {
 
     /// True when a transaction is acknowledged instead of being committed.
     func pretendsToCommit(_ transaction: PlannedTransaction, at host: Host) -> Bool {
-        guard mutant == .acknowledgedWithoutCommit, let process = host.process, errs(oneIn: 8) else { return false }
-        let version = process.store.ledger.head(of: host.identity) + 1
+        guard mutant == .acknowledgedWithoutCommit, host.isUp, errs(oneIn: 8) else { return false }
+        let version = host.ownHead + 1
         referee.acknowledged.record(host: host.index, actor: host.identity, version: version, rows: transaction.rows)
         referee.metrics.transactionsAcknowledged += 1
         return true

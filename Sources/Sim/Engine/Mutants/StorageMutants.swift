@@ -40,6 +40,6 @@ extension Simulation {
 extension Referee {
     /// The highest version of an actor that any node knows.
     fileprivate func observedHead(of actor: ActorID, in simulation: Simulation) -> UInt64? {
-        simulation.hosts.compactMap { $0.process?.store.ledger.head(of: actor) }.max()
+        simulation.hosts.compactMap { $0.ledger?.head(of: actor) }.max()
     }
 }

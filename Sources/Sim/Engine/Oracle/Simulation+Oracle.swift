@@ -37,7 +37,7 @@ extension Simulation {
         guard referee.checks.watches(.matchesOracle) else { return }
         var known: [ActorID: IntervalSet] = [:]
         for host in hosts {
-            guard let ledger = host.process?.store.ledger else { continue }
+            guard let ledger = host.process?.store?.ledger else { continue }
             for actor in ledger.actors {
                 if let complete = ledger[actor]?.complete { known[actor, default: IntervalSet()].insert(complete) }
             }
@@ -116,7 +116,7 @@ extension Simulation {
     }
 
     private func lostVersions(of table: String, column: String?, at host: Host) throws(StoreError) -> Versions {
-        var lost = try host.process?.store.versionsLacking(table, column: column) ?? [:]
+        var lost = try host.process?.store?.versionsLacking(table, column: column) ?? [:]
         let name = (column.map { "\(table).\($0)" } ?? table).lowercased()
         for other in hosts where other !== host && !lost.isEmpty {
             guard let store = other.process?.store, store.tableAndColumnNames.contains(where: { $0.lowercased() == name }) else { continue }

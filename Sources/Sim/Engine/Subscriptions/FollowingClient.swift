@@ -18,6 +18,9 @@ final class FollowingClient: SubscriptionSink, @unchecked Sendable {
     /// Has got everything that there was.
     private(set) var isBehind = false
     private(set) var refusal: String?
+    /// When the writes were acknowledged that its node has and it was not told of yet, and the last change that it had before them.
+    var awaited: [Instant] = []
+    var lastTimedChange: UInt64 = 0
 
     init(_ subscriber: Subscriber) { self.subscriber = subscriber }
 

@@ -9,7 +9,7 @@ extension Simulation {
     private static let turnDelay: Duration = .milliseconds(5)
 
     /// The feed that the store of a new process tells its commits to; nil where nobody follows a query.
-    func commitFeed(of host: Host) -> CommitFeed? { following.contains { $0.subscriber.node == host.index } ? CommitFeed() : nil }
+    func commitFeed(of host: Host) -> CommitFeed? { host.clients.isEmpty ? nil : CommitFeed() }
 
     func beginFollowing(at host: Host, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> FollowedQueries {
         // The log outlives a crash of the process, as a file does, and no power loss: its name says so to itself.
@@ -35,13 +35,32 @@ extension Simulation {
         connectClients(of: host, followed)
         followed.subscriptions.turn()
         trace.record(.followed, host: host.index, at: clock.now)
-        for client in following where client.subscriber.node == host.index {
+        for client in host.clients {
             trace.record(number: client.result.lastChange)
             check(client, at: host, followed)
+            if !followed.subscriptions.needsTurn { time(client) }
         }
         // Queries that rest, and clients that are to come.
-        let isWaiting = following.contains { $0.subscriber.node == host.index && $0.number == nil && isPresent($0) }
+        let isWaiting = host.clients.contains { $0.number == nil && isPresent($0) }
         if isWaiting || followed.subscriptions.needsTurn { scheduleTurn(at: host) }
+    }
+
+    /// A version has become visible at a node. As for propagation, what was written before its process started is no latency.
+    func awaitEvents(_ actor: ActorID, _ version: UInt64, at host: Host) {
+        guard !host.clients.isEmpty, let writer = hostOf[actor], let start = referee.metrics.acknowledgement(of: version, by: writer),
+            host.upSince <= start
+        else { return }
+        for client in host.clients where client.id != nil && clock.now < client.subscriber.to { client.awaited.append(start) }
+    }
+
+    /// A client that is up to date has the events of all that its node has. Where there were none, nothing was waited for.
+    private func time(_ client: FollowingClient) {
+        guard client.number != nil, !client.isBehind else { return }
+        if client.result.lastChange != client.lastTimedChange {
+            for start in client.awaited { referee.metrics.subscription.record(clock.now - start) }
+        }
+        client.awaited.removeAll(keepingCapacity: true)
+        client.lastTimedChange = client.result.lastChange
     }
 
     private func isPresent(_ client: FollowingClient) -> Bool {
@@ -49,7 +68,7 @@ extension Simulation {
     }
 
     private func connectClients(of host: Host, _ followed: FollowedQueries) {
-        for client in following where client.subscriber.node == host.index {
+        for client in host.clients {
             if client.number == nil, isPresent(client) {
                 client.number = followed.subscriptions.subscribe(client.request, client)
             } else if let number = client.number, clock.now >= client.subscriber.to {

@@ -46,7 +46,7 @@ public struct Comparison: Hashable, Sendable {
     public let distances: [DistanceRow]
 
     /// Distributions that are compared, in this order, as far as both sides have them.
-    static let distributions = ["propagation", "propagation.undisturbed", "coverage", "catch_up", "membership.detection"]
+    static let distributions = ["propagation", "propagation.undisturbed", "coverage", "subscription", "catch_up", "membership.detection"]
 
     /// - Throws: when a side has no run.
     public init(_ left: Side, _ right: Side, floor: Side? = nil) throws(JSONFailure) {

@@ -230,7 +230,7 @@ enum DistributionChart {
     static func propagation(_ metrics: MetricsDocument) -> LineChart {
         let shown = [
             ("propagation", "to each other node"), ("propagation.undisturbed", "the same, while no fault is active"),
-            ("coverage", "to the last node"),
+            ("coverage", "to the last node"), ("light_bound", "to the farthest node, at the speed of the links"),
         ].compactMap { name, title in metrics.distribution(name).map { ($0, title) } }.filter { $0.0.count > 0 }
         // A few slow deliveries would make a vertical line of all others.
         let (most, nearlyAll) = (shown.map { percentile($0.0, 900) }.max() ?? 1, shown.map { percentile($0.0, cutThousandths) }.max() ?? 1)

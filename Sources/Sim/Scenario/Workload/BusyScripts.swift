@@ -62,7 +62,19 @@ struct ServiceScript: WorkloadScript {
         self.writer = writer
         self.nodes = nodes
         servicesPerNode = if case .uniform(let count) = workload.keys { count } else { 1 }
-        isRegistered = Array(repeating: false, count: nodes.count * servicesPerNode)
+        isRegistered = Array(repeating: workload.isPreloaded, count: nodes.count * servicesPerNode)
+    }
+
+    /// For each node the transaction that registers all of its services.
+    func registrations(number: inout UInt64) -> [PlannedTransaction] {
+        nodes.enumerated().map { place, node in
+            var transaction = PlannedTransaction(node: node)
+            for slot in place * servicesPerNode..<(place + 1) * servicesPerNode {
+                number += 1
+                transaction.append(writer.upsert(UInt64(slot), number: number))
+            }
+            return transaction
+        }
     }
 
     mutating func next(number: inout UInt64, using random: inout Random) -> PlannedTransaction {

@@ -6,6 +6,8 @@ package struct WorkloadPlan {
     package private(set) var sources: [WorkloadSource] = []
     /// Clients that follow queries.
     package private(set) var subscribers: [Subscriber] = []
+    /// What was committed before the run, and is at every node when it begins; one transaction of a node at most.
+    package private(set) var preloaded: [PlannedTransaction] = []
     /// The last mark that a written row was given.
     private var lastNumber: UInt64 = 0
 
@@ -17,6 +19,10 @@ package struct WorkloadPlan {
             var own = random.fork("workload", UInt64(index))
             let nodes = workload.at.choose(
                 from: scenario.topology, taken: [Bool](repeating: false, count: scenario.topology.nodes), using: &own)
+            if workload.isPreloaded {
+                let script = ServiceScript(workload, TableWriter(workload, table: table, shape: tables[table]), nodes: nodes)
+                preloaded = script.registrations(number: &lastNumber)
+            }
             // An anchor of a fault that does not strike in this run: nothing is written.
             guard !nodes.isEmpty, let from = faults.time(of: workload.from), let to = faults.time(of: workload.to), from < to else {
                 continue

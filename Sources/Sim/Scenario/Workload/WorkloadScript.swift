@@ -61,7 +61,7 @@ struct TableWriter: Sendable {
     func update(_ key: UInt64, column: Int, value: Value, number: UInt64) -> (Statement, RowWrite) {
         (
             Statement(updateOne[column], .positional(keyValues(key) + [value])),
-            RowWrite(table: table, key: key, number: number, kind: .upsert(columns: 1 << UInt64(column)))
+            RowWrite(table: table, key: key, number: number, kind: .upsert(columns: 1 << UInt64(column)), needsRow: true)
         )
     }
 

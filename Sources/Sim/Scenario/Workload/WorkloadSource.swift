@@ -39,6 +39,8 @@ package struct RowWrite: Hashable {
     /// The mark that the written cells carry.
     package var number: UInt64
     package var kind: Kind
+    /// It is an UPDATE: where there is no such row, it does nothing.
+    package var needsRow = false
 
     package enum Kind: Hashable {
         /// Value columns by index; bit i for column i.

@@ -82,7 +82,7 @@ test-clients: release ## Check the client libraries, with agents that their test
 measure: release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)
 
-test-scale: release ## Run the scenarios of scenarios/scale twice each: the same trace, every check holds (up to 4 GiB of memory)
+test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (up to 8 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
 test-subscriptions: release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")

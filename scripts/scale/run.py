@@ -1,60 +1,76 @@
 #!/usr/bin/env python3
-"""Runs each scenario of scenarios/scale twice: equal trace hashes, every check holds. Prints what each run cost."""
+"""Runs the scenarios of scenarios/scale, sweeps the size of a cluster, compares light nodes with real ones, and writes results/scale.md.
+
+With scenarios, which are run whatever they need, or with --set, it only prints what the files showed. Fails when a check does not hold,
+when traces differ, or when light nodes do not agree with real ones.
+"""
 
 import argparse
-import json
 import os
 import pathlib
-import subprocess
+import re
 import sys
-import tempfile
-import time
+
+from page import Agreement, Library, Sweep
+from simulations import ROOT, Needs, Simulator
 
 
-def simulate(patina, root, scenario, options):
-    """One run: its report, wall and CPU seconds, and the most memory that it had, in MiB."""
-    started = time.monotonic()
-    with tempfile.TemporaryFile() as output:
-        process = subprocess.Popen([patina, "sim", "run", scenario, *options, "--json"], cwd=root, stdout=output)
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
-        wall = time.monotonic() - started
-        output.seek(0)
-        text = output.read()
-    if process.returncode not in (0, 1):
-        sys.exit(f"{scenario}: exit code {process.returncode}")
-    return json.loads(text), wall, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
-
-
-def main():
+def options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--patina", required=True, help="the executable, a release build")
+    parser.add_argument("--patina", required=True, type=pathlib.Path, help="the executable, a release build")
     parser.add_argument("--runs", type=int, default=2, help="runs of each scenario")
     parser.add_argument("--set", action="append", default=[], help="path=value, as of `patina sim run`")
+    parser.add_argument("--largest", type=int, default=2_000, help="the most nodes of the sweep, which ends at 10,000")
+    parser.add_argument("--memory", type=float, default=8, help="GiB for all runs at a time; what needs more alone is left out")
+    parser.add_argument("--minutes", type=float, default=15, help="what needs longer is left out")
+    parser.add_argument("--jobs", type=int, default=2, help="runs at a time")
+    parser.add_argument("--sweep", default="scenarios/scale/last-node.toml", help="the scenario that is swept")
+    parser.add_argument("--cache", type=pathlib.Path, default=ROOT / "runs/scale", help="where results are kept")
+    parser.add_argument("--out", type=pathlib.Path, default=ROOT / "results", help="the folder for the page and its plots")
     parser.add_argument("scenarios", nargs="*", help="files; all of scenarios/scale unless given")
     parsed = parser.parse_args()
-    root = pathlib.Path(__file__).resolve().parents[2]
-    patina = pathlib.Path(parsed.patina).resolve()
-    found = parsed.scenarios or sorted(str(path.relative_to(root)) for path in (root / "scenarios/scale").glob("*.toml"))
-    options = [word for each in parsed.set for word in ("--set", each)]
-    failures = 0
-    print("| scenario | wall s | CPU s | simulated s per CPU s | messages per CPU s | most memory, MiB | trace hash |")
-    print("|---|---:|---:|---:|---:|---:|---|")
-    for scenario in found:
-        hashes = set()
-        for _ in range(parsed.runs):
-            report, wall, cpu, memory = simulate(patina, root, scenario, options)
-            hashes.add(report["trace_hash"])
-            print(
-                f"| {pathlib.Path(scenario).stem} | {wall:.2f} | {cpu:.2f} | {report['sim_seconds'] / cpu:,.1f} "
-                f"| {report['messages_delivered'] / cpu:,.0f} | {memory:,.0f} | {report['trace_hash']} |", flush=True)
-            for each in report["checks"]:
-                if not each["valid"]:
-                    failures += 1
-                    print(f"{scenario}: {each['name']} does not hold: {each['detail']}", file=sys.stderr)
-        if len(hashes) != 1:
-            failures += 1
-            print(f"{scenario}: {len(hashes)} different trace hashes", file=sys.stderr)
+    if parsed.runs < 1 or parsed.jobs < 1:
+        parser.error("--runs and --jobs are at least 1")
+    for file in [parsed.patina.resolve(), *(parsed.scenarios or [parsed.sweep])]:
+        if not (ROOT / file).is_file():
+            parser.error(f"there is no file {file}")
+    return parsed
+
+
+def machine() -> str:
+    described = pathlib.Path("/proc/cpuinfo")
+    model = re.search(r"^model name\s*: (.+)$", described.read_text(), re.MULTILINE) if described.exists() else None
+    return f"{os.cpu_count()} cores" + (f" of {model[1]}" if model else "")
+
+
+def main() -> None:
+    parsed = options()
+    simulator = Simulator(parsed.patina.resolve(), parsed.cache.resolve(), Needs(parsed.memory, parsed.minutes), parsed.jobs)
+    files = parsed.scenarios or sorted(str(path.relative_to(ROOT)) for path in (ROOT / "scenarios/scale").glob("*.toml"))
+    library = Library(simulator, files, tuple(parsed.set), parsed.runs)
+    if parsed.scenarios or parsed.set:
+        simulator.perform(library.runs, whatever_they_need=bool(parsed.scenarios))
+        print("\n".join(library.text()))
+        failures = library.failures()
+    else:
+        sweep = Sweep(simulator, parsed.sweep, parsed.largest)
+        parts: list[Sweep | Library | Agreement] = [sweep, library, Agreement(simulator)]
+        simulator.perform([run for part in parts for run in part.runs])
+        lines = [
+            "# Large clusters, simulated", "",
+            f"Written by `make test-scale` ([what it runs](../docs/scenarios.md#make-test-scale)) on {machine()}. Latencies and bytes are "
+            "those of virtual time and the same on every machine; CPU time and memory are not.", "",
+            *(line for part in parts for line in part.text()),
+        ]
+        parsed.out.mkdir(parents=True, exist_ok=True)
+        page = re.sub(r"\n{3,}", "\n\n", "\n".join(lines)).rstrip() + "\n"
+        for name, text in {"scale.md": page, **sweep.pictures()}.items():
+            (parsed.out / name).write_text(text)
+        print(f"wrote {parsed.out / 'scale.md'}")
+        failures = [failure for part in parts for failure in part.failures()]
+    failures += [f"{run}: {reason}" for run, reason in simulator.broken.items()]
+    for failure in failures:
+        print(failure, file=sys.stderr)
     sys.exit(1 if failures else 0)
 
 

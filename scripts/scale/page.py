@@ -1,0 +1,197 @@
+"""The parts of results/scale.md. Each names the runs that it wants, says what they showed, and what of that is a failure."""
+
+import pathlib
+from collections.abc import Callable
+
+from plot import Line, plot
+from simulations import Needs, Result, Run, Simulator
+
+
+def table(head: list[str], rows: list[list[str]], words: tuple[int, ...] = (0,)) -> list[str]:
+    """Columns are numbers, but for those of `words`."""
+    rule = "|" + "|".join("---" if column in words else "---:" for column in range(len(head))) + "|"
+    lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in [head, *rows]]
+    return [lines[0], rule, *lines[1:], ""]
+
+
+def figure(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def percentiles(result: Result, name: str) -> str:
+    if not result.metric(f"{name}.count"):
+        return "none"
+    return f"{figure(result.metric(f'{name}.p50_ms'))} / {figure(result.metric(f'{name}.p99_ms'))}"
+
+
+class Sweep:
+    """One scenario at many sizes, for each way to broadcast. Its checks are for the file as it is, and not judged here."""
+
+    SIZES = (10, 30, 100, 300, 1_000, 2_000, 10_000)
+    SHORT_CUTS = ("topology.real_stores=20", 'topology.join={via="formed"}')
+    # With how many times the time of the default each is expected to take.
+    WAYS: tuple[tuple[str, tuple[str, ...], int], ...] = (
+        ("default", (), 1),
+        ("one tree", ("node.broadcast.trees=1",), 1),
+        ("ring (former trees)", ("node.broadcast.kind=ring",), 1),
+        ("Plumtree", ("node.broadcast.kind=plumtree",), 1),
+        ("flooding", ("node.broadcast.kind=flood",), 3),
+    )
+
+    def __init__(self, simulator: Simulator, scenario: str, largest: int) -> None:
+        self.simulator, self.scenario, self.largest = simulator, scenario, largest
+        self.all: dict[tuple[int, str], Run] = {}
+        for nodes in self.SIZES:
+            usual = Needs.guessed(nodes)
+            for way, settings, factor in self.WAYS:
+                needs = Needs(usual.gibibytes, usual.minutes * factor)
+                self.all[nodes, way] = Run(scenario, (f"topology.nodes={nodes}", *self.SHORT_CUTS, *settings), needs)
+        self.runs = [run for (nodes, _), run in self.all.items() if nodes <= largest]
+
+    @staticmethod
+    def bytes_of_write(nodes: int, result: Result) -> float:
+        sent = result.metric("broadcast.bytes_sent") + result.metric("sync.bytes_sent")
+        return sent / max(1, result.metric("transactions.acknowledged")) / (nodes - 1)
+
+    def _results(self) -> dict[tuple[int, str], Result]:
+        return {key: result for key, run in self.all.items() if (result := self.simulator.result(run))}
+
+    def pictures(self) -> dict[str, str]:
+        results = self._results()
+
+        def lines(value: Callable[[int, Result], float]) -> list[Line]:
+            return [
+                Line(way, [(nodes, value(nodes, result)) for (nodes, name), result in results.items() if name == way])
+                for way, _, _ in self.WAYS
+            ]
+
+        def last_node(percentile: str) -> str:
+            # The links and the writes are the same for every way.
+            light = {nodes: result.metric(f"light_bound.{percentile}_ms") for (nodes, _), result in results.items()}
+            measured = lines(lambda _, result: result.metric(f"coverage.{percentile}_ms"))
+            bound = Line("light bound", list(light.items()), is_bound=True)
+            return plot(f"Until the last node has a write, {percentile}", "nodes", "milliseconds", [*measured, bound])
+
+        return {
+            "scale-last-node-p50.svg": last_node("p50"),
+            "scale-last-node-p99.svg": last_node("p99"),
+            "scale-bytes.svg": plot("Bytes sent for a write, for each other node", "nodes", "bytes", lines(self.bytes_of_write)),
+        }
+
+    def text(self) -> list[str]:
+        results = self._results()
+        rows = [
+            [
+                f"{nodes:,}", way, percentiles(result, "coverage"), percentiles(result, "light_bound"),
+                f"{result.metric('coverage.count'):,.0f} of {result.metric('transactions.acknowledged'):,.0f}",
+                f"{1 + result.metric('broadcast.rmr'):.2f}", figure(self.bytes_of_write(nodes, result)),
+            ]
+            for (nodes, way), result in results.items()
+        ]
+        missing: dict[tuple[int, str], list[str]] = {}
+        for (nodes, way), run in self.all.items():
+            if (nodes, way) not in results:
+                reason = f"left out: `--largest` is {self.largest:,}" if nodes > self.largest else self.simulator.why_missing(run)
+                missing.setdefault((nodes, reason), []).append(way)
+        settings = "; ".join(f"{way}: `--set {settings[0]}`" for way, settings, _ in self.WAYS if settings)
+        return [
+            "## The last node, and the bytes of a write", "",
+            "```sh", str(self.all[100, "default"]), "```", "",
+            f"The other lines add to that: {settings}. One seed each. The light bound is the typical latency of the link from the writer "
+            "to the node that is farthest from it. Bytes are those of broadcast and sync, without QUIC's own.", "",
+            *(line for name in self.pictures() for line in (f"![{name.removeprefix('scale-').removesuffix('.svg')}]({name})", "")),
+            *table(
+                ["nodes", "broadcast", "last node, p50 / p99 ms", "light bound", "writes that reached all", "payloads a node",
+                 "bytes a write and node"], rows, words=(1,)),
+            *(f"- {nodes:,} nodes ({', '.join(ways)}): {reason}." for (nodes, reason), ways in missing.items()), "",
+        ]
+
+    def failures(self) -> list[str]:
+        return []
+
+
+class Library:
+    """Scenario files as they are, each several times: the traces are equal, and every check holds."""
+
+    def __init__(self, simulator: Simulator, scenarios: list[str], settings: tuple[str, ...], repetitions: int) -> None:
+        self.simulator = simulator
+        self.groups = {file: [Run(file, settings, Needs.of(file), number) for number in range(repetitions)] for file in scenarios}
+        self.runs = [run for runs in self.groups.values() for run in runs]
+
+    def _results(self, scenario: str) -> list[Result]:
+        return [result for run in self.groups[scenario] if (result := self.simulator.result(run))]
+
+    def text(self) -> list[str]:
+        costs, checks, missing = [], [], []
+        for scenario, runs in self.groups.items():
+            name = f"`{pathlib.Path(scenario).stem}`"
+            results = self._results(scenario)
+            if not results:
+                missing.append(f"- {name}: {self.simulator.why_missing(runs[0])}.")
+                continue
+            best = min(results, key=lambda result: result.cpu_seconds)
+            report, cpu = best.report, best.cpu_seconds
+            traces = ", ".join(f"`{trace}`" for trace in sorted({result.report["trace_hash"] for result in results}))
+            costs.append([
+                name, str(len(results)), figure(cpu), figure(report["sim_seconds"] / cpu), figure(report["messages_delivered"] / cpu),
+                f"{best.mebibytes:,.0f}", traces,
+            ])
+            for number, check in enumerate(report["checks"]):
+                verdict = {True: "holds", False: "**fails**", None: "not judged"}[check["valid"]]
+                checks.append(["" if number else name, check["name"], verdict, check["detail"]])
+        return [
+            "## The scenarios", "",
+            "`patina sim run scenarios/scale/NAME.toml`. CPU time is that of the fastest run, user and system.", "",
+            *table(["scenario", "runs", "CPU s", "simulated s a CPU s", "messages a CPU s", "most memory, MiB", "trace"], costs, (0, 6)),
+            *missing, "",
+            *table(["scenario", "check", "verdict", "figure"], checks, (0, 1, 2, 3)),
+        ]
+
+    def failures(self) -> list[str]:
+        found = []
+        for scenario in self.groups:
+            results = self._results(scenario)
+            found += [f"{scenario}: {failure}" for result in results[:1] for failure in result.failures]
+            if len({result.report["trace_hash"] for result in results}) > 1:
+                found.append(f"{scenario}: the traces of its runs differ")
+        return found
+
+
+class Agreement:
+    """Whether light nodes may stand in for real ones."""
+
+    SCENARIO = "scenarios/scale/headline.toml"
+    SETTINGS = ("topology.nodes=200", "run.duration=10s", "workload.0.rate=200/s")
+    DISTRIBUTIONS = ("subscription", "propagation", "coverage")
+    DISTANCE_MAXIMUM = 0.05
+
+    def __init__(self, simulator: Simulator) -> None:
+        self.simulator = simulator
+        self.runs = [Run(self.SCENARIO, (*self.SETTINGS, f"topology.real_stores={real}"), Needs(1.5, 4), 0, True) for real in (20, 200)]
+
+    def _rows(self) -> list[tuple[str, Result, Result, float | None]]:
+        few, every = (self.simulator.result(run) for run in self.runs)
+        if few is None or every is None:
+            return []
+        distances = self.simulator.distances(*self.runs)
+        return [(name, few, every, distances.get(f"ks_{name}")) for name in self.DISTRIBUTIONS]
+
+    def text(self) -> list[str]:
+        rows = [
+            [f"`{name}`", percentiles(few, name), percentiles(every, name), "none" if distance is None else f"{distance:.3f}"]
+            for name, few, every, distance in self._rows()
+        ]
+        missing = [f"- `{run.settings[-1]}`: {self.simulator.why_missing(run)}." for run in self.runs if not self.simulator.result(run)]
+        head = ["latency", "20 real stores, p50 / p99 ms", "200 real stores", f"KS distance, at most {self.DISTANCE_MAXIMUM}"]
+        return [
+            "## Light nodes beside real ones", "",
+            "```sh", *(f"{run} --out runs/{name}" for run, name in zip(self.runs, ("few", "all"), strict=True)),
+            "patina compare runs/few runs/all", "```", "",
+            *(table(head, rows) if rows else [*missing, ""]),
+        ]
+
+    def failures(self) -> list[str]:
+        return [
+            f"light nodes: the KS distance of {name} is {distance}, and not at most {self.DISTANCE_MAXIMUM}"
+            for name, _, _, distance in self._rows() if distance is None or distance > self.DISTANCE_MAXIMUM
+        ]

@@ -6,6 +6,7 @@ struct AttributePool: Sendable {
     private var values = [MemberAttributes()]
     /// By the same index.
     private(set) var traits = [MemberTraits()]
+    private(set) var digests: [UInt64] = [0]
     /// How many members have each.
     private var uses = [0]
     private var free: [Index] = []
@@ -17,7 +18,7 @@ struct AttributePool: Sendable {
     subscript(index: Index) -> MemberAttributes { values[Int(index)] }
 
     /// Of so many values at most the one that somebody says is looked for by its bytes.
-    private static let comparedValues = 16
+    private static let comparedValues = 32
 
     /// One more member has what others have, in a cluster that has little to say: a few regions. Nil: `take` finds out.
     mutating func takeKnown(_ bytes: ArraySlice<UInt8>) -> Index? {
@@ -40,11 +41,13 @@ struct AttributePool: Sendable {
             place = reused
             values[Int(place)] = attributes
             traits[Int(place)] = MemberTraits(attributes)
+            digests[Int(place)] = attributes.digest
             uses[Int(place)] = 1
         } else {
             place = Index(values.count)
             values.append(attributes)
             traits.append(MemberTraits(attributes))
+            digests.append(attributes.digest)
             uses.append(1)
         }
         places[attributes] = place

@@ -10,6 +10,7 @@ struct MemberTable: Sendable {
     /// The place of the node itself.
     static let own: Place = 0
 
+    /// 64 bytes.
     struct Entry: Sendable {
         var record: MemberRecord
         var state: Member.State
@@ -18,8 +19,6 @@ struct MemberTable: Sendable {
         /// What the member says about itself in the run that `record` names. For the node itself it stands with its identity.
         var attributes: AttributePool.Index = 0
         var incarnation: UInt64
-        /// When the member came to be present, or to be gone.
-        var since: Instant
     }
 
     private var entries: [Entry]
@@ -33,7 +32,7 @@ struct MemberTable: Sendable {
     private var index: [UInt32]
 
     init(own record: MemberRecord) {
-        entries = [Entry(record: record, state: .alive, incarnation: 0, since: .zero)]
+        entries = [Entry(record: record, state: .alive, incarnation: 0)]
         present = [MemberTable.own]
         index = Array(repeating: 0, count: 8)
         enter(MemberTable.own)

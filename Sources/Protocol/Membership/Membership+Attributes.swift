@@ -21,8 +21,13 @@ extension Membership {
         members[place].attributes = attributes.take(learned)
         noteCopy(learned)
         unseen.note(place, isUrgent: false, now: now)
-        if entry.state.isPresent { attributesView += Membership.attributesElement(entry.record, learned) }
-        if isNews, saysAttributes(of: place) {
+        if entry.state.isPresent {
+            attributesView += Membership.attributesElement(entry.record, learned)
+            countBuild(entry.attributes, -1)
+            countBuild(members[place].attributes, 1)
+        }
+        let goesByLinks = entry.state == .alive && noteArrival(place, now: now)
+        if isNews, !goesByLinks, saysAttributes(of: place) {
             spread(place, now: now, into: &outputs)
         } else {
             updates.resize(place, attributes: attributesInNews(about: place))

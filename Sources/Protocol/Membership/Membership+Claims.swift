@@ -41,6 +41,7 @@ extension Membership {
             confirm(claim.record.actor, by: claim.marks, now: now, into: &outputs)
         } else if claim.precedence > present {
             adopt(claim, at: place, now: now, into: &outputs)
+            if claim.state == .suspect, !wholesale, !isRumour { offerSecondOpinion(on: claim, by: sender) }
         } else {
             return
         }
@@ -66,19 +67,25 @@ extension Membership {
         if wasPresent, let former {
             view -= Membership.viewElement(former.record, incarnation: former.incarnation)
             attributesView -= Membership.attributesElement(former.record, attributes[former.attributes])
+            countBuild(former.attributes, -1)
         }
         if isPresent { view += Membership.viewElement(claim.record, incarnation: claim.incarnation) }
-        var entry = former ?? MemberTable.Entry(record: claim.record, state: claim.state, incarnation: claim.incarnation, since: now)
+        var entry = former ?? MemberTable.Entry(record: claim.record, state: claim.state, incarnation: claim.incarnation)
         if entry.record.address != claim.record.address {
             entry.roundTrip = RoundTripEstimate()
             entry.roundTripClass = RoundTripClass.unknown
         }
-        if wasPresent != isPresent { entry.since = now }
+        if former != nil, wasPresent != isPresent { goneSince[claim.record.actor] = isPresent ? nil : now }
         renewAttributes(of: &entry, by: claim, isKnown: former != nil, into: &outputs)
         entry.record = claim.record
         entry.incarnation = claim.incarnation
         entry.state = claim.state
-        if isPresent { attributesView += Membership.attributesElement(entry.record, attributes[entry.attributes]) }
+        if isPresent {
+            attributesView += Membership.attributesElement(entry.record, attributes[entry.attributes])
+            countBuild(entry.attributes, 1)
+        }
+        // An objection has to reach all that heard the suspicion, and in time.
+        let isObjection = former?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
         let known: MemberTable.Place
         if let place {
             known = place
@@ -96,7 +103,8 @@ extension Membership {
         }
         unseen.note(known, isUrgent: wasPresent != isPresent, now: now)
         notify(claim, over: former, into: &outputs)
-        if isNews { spread(known, now: now, into: &outputs) }
+        let goesByLinks = claim.state == .alive && noteArrival(known, now: now) && !isObjection
+        if isNews, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
     }
 
     private func notify(_ claim: MemberClaim, over former: MemberTable.Entry?, into outputs: inout [Output]) {
@@ -158,7 +166,10 @@ extension Membership {
     mutating func changeIdentity(generation: UInt64, incarnation: UInt64, address: Address? = nil) {
         view -= Membership.viewElement(identity.record, incarnation: identity.incarnation)
         attributesView -= Membership.attributesElement(identity.record, identity.attributes)
-        if generation != identity.record.generation { isIntroducing = true }
+        if generation != identity.record.generation {
+            isIntroducing = true
+            crowd.links = []
+        }
         identity.record.generation = generation
         identity.record.address = address ?? identity.record.address
         identity.incarnation = incarnation
@@ -170,12 +181,14 @@ extension Membership {
 
     /// Drops members that have been gone for long enough, and looks again later.
     mutating func forget(now: Instant, into outputs: inout [Output]) {
-        let configuration = configuration
+        let (configuration, goneSince) = (configuration, goneSince)
         let forgotten = members.forget { entry in
-            now - entry.since >= (entry.state == .left ? configuration.forgetLeftAfter : configuration.forgetDownAfter)
+            let since = goneSince[entry.record.actor] ?? now
+            return now - since >= (entry.state == .left ? configuration.forgetLeftAfter : configuration.forgetDownAfter)
         }
         for place in forgotten {
             updates.remove(place)
+            self.goneSince[members[place].record.actor] = nil
             unseen.noteForgotten(members[place].record.actor, now: now)
             attributes.giveBack(members[place].attributes)
             members[place].attributes = 0

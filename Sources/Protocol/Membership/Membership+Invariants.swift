@@ -35,6 +35,12 @@ extension Membership {
             "the members to probe are not the members that are present")
         let suspects = places.count(where: { members[$0].state == .suspect })
         precondition(suspects == suspicions.count, "there are as many suspicions as suspects")
+        precondition(goneSince.count == members.departed.count, "exactly the departed are gone since some time")
+        let others = places.filter { $0 != MemberTable.own }
+        let silent = others.count(where: { members[$0].attributes == 0 })
+        precondition(
+            silent == crowd.silentMembers && others.count(where: { !readsPackedLists($0) }) == silent + crowd.plainMembers,
+            "the members of earlier builds are miscounted")
     }
 
     private func checkCounts() {
@@ -45,6 +51,9 @@ extension Membership {
         precondition(updates.count <= members.remembered, "news is spread of nobody")
         precondition(members.remembered <= max(limits.members, 1), "more members are remembered than the limit says")
         precondition(relays.count <= limits.relayedProbes, "more probes are relayed than the limit says")
+        precondition(crowd.links.count <= Crowd.childrenLimit + 1, "there are more links than the limit says")
+        precondition(crowd.arrivals.count <= Crowd.arrivalsLimit, "more arrivals wait than the limit says")
+        precondition(!crowd.isOn || isGossipScheduled || phase != .running, "nobody looks after the crowd")
         precondition((0...configuration.healthCap).contains(doubt), "the doubt in the own health is out of its bounds")
         precondition((identity.state == .left) == (phase == .left), "whoever left is in the phase of having left")
     }

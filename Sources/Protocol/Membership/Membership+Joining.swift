@@ -115,7 +115,7 @@ extension Membership {
         isIntroducing = false
         exchangesSkipped += 1
         // While news of many members is under way, lists differ all the time, and sending them whole helps nobody.
-        let isDue = (isExchangeUrgent && !hasBacklog) || exchangesSkipped >= Membership.exchangeStep
+        let isDue = (isExchangeUrgent && !hasBacklog && !crowd.isLively(now)) || exchangesSkipped >= Membership.exchangeStep
         guard isDue, !chaos.point(.exchangeSkipped), let peer = pick(1).first else { return }
         exchangesSkipped = 0
         isExchangeUrgent = false

@@ -24,13 +24,20 @@ extension Membership {
         learn(present, by: sender, wholesale: false, now: now, into: &outputs)
         tellIfReplaced(packet.sender, into: &outputs)
         let incarnation = identity.incarnation
-        var isList = false
-        if case .list = packet.body { isList = true }
-        if isList, firstInformant == nil { firstInformant = sender }
-        let places = members.places(of: packet.claims)
-        for (claim, place) in zip(packet.claims, places) {
-            learn(claim, about: place, by: sender, wholesale: isList, now: now, into: &outputs)
+        if isPacking { crowd.informant = members.place(of: sender) ?? MemberTable.own }
+        if case .entries(let entries) = packet.body {
+            if firstInformant == nil { firstInformant = sender }
+            learn(entries, and: packet.claims, from: packet.sender, now: now, into: &outputs)
+        } else {
+            var isList = false
+            if case .list = packet.body { isList = true }
+            if isList, firstInformant == nil { firstInformant = sender }
+            let places = members.places(of: packet.claims)
+            for (claim, place) in zip(packet.claims, places) {
+                learn(claim, about: place, by: sender, wholesale: isList, now: now, into: &outputs)
+            }
         }
+        weighArrivals(now: now, into: &outputs)
         answer(packet, reliably: reliably, now: now, into: &outputs)
         if case .announce = packet.body, source != packet.sender.address { noteMisplaced(packet.sender, at: source) }
         // Who accuses us must hear the objection, whatever becomes of the gossip.
@@ -59,19 +66,33 @@ extension Membership {
             negativelyAcknowledged(sequence)
             tellIfDown(sender, into: &outputs)
         case .gossip:
+            offerLink(to: sender, whoTold: packet.claims, into: &outputs)
             tellIfDown(sender, into: &outputs)
         case .announce:
+            if tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: false, withAttributes: true, into: &outputs)
         case .compare(let theirs, let attributes):
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             guard theirs != view || knowsOthers else { return tellIfDown(sender, into: &outputs) }
             isExchangeUrgent = true
+            if tellsDifferences(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: true, withAttributes: knowsOthers, into: &outputs)
         case .list(let wantsAnswer, let attributes):
             guard wantsAnswer else { return tellIfDown(sender, into: &outputs) }
             isExchangeUrgent = true
+            if tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             sendList(to: sender.address, wantsAnswer: false, withAttributes: knowsOthers, into: &outputs)
+        case .offer(let isCrowd):
+            offered(by: sender, isCrowd: isCrowd, naming: packet.claims, now: now, into: &outputs)
+        case .summary(let summary):
+            answer(summary, of: sender, now: now, into: &outputs)
+            tellIfDown(sender, into: &outputs)
+        case .keys(let keys):
+            answer(keys, of: sender, now: now, into: &outputs)
+            tellIfDown(sender, into: &outputs)
+        case .entries:
+            tellIfDown(sender, into: &outputs)
         case .unknown:
             outputs.append(.measure(.skipped(.membership)))
             tellIfDown(sender, into: &outputs)
@@ -169,8 +190,9 @@ extension Membership {
     private var transmissionLimit: Int { configuration.transmissionFactor * bitWidth(members.count) }
 
     /// With how many of them the attributes of a new member go. Sending news log2(n) times each reaches nearly everybody; the rest of the
-    /// sendings are against loss and for those who come late, and there lists make up for it.
-    private var tellingLimit: Int { (transmissionLimit + 2) / 3 }
+    /// sendings are against loss and for those who come late, and there lists make up for it. A node that has just started
+    /// may be in a crowd without knowing it, where a member that comes without attributes would cross every link twice.
+    private var tellingLimit: Int { isPacking && isIntroducing ? transmissionLimit : (transmissionLimit + 2) / 3 }
 
     /// How many sendings it counts for to hear from others what is being sent. Hearing it a few times shows that nearly everybody has
     /// it; the few that have not are found when lists are compared.
@@ -179,6 +201,10 @@ extension Membership {
     /// There is news about a member. It goes out with the next packets, and with gossip of its own.
     mutating func spread(_ place: MemberTable.Place, now: Instant, into outputs: inout [Output]) {
         updates.add(place, size: claim(about: place).encodedSize, attributes: attributesInNews(about: place))
+        scheduleGossip(now: now, into: &outputs)
+    }
+
+    mutating func scheduleGossip(now: Instant, into outputs: inout [Output]) {
         guard !isGossipScheduled, phase == .running else { return }
         isGossipScheduled = true
         // A random start keeps the members from gossiping in step.
@@ -195,6 +221,7 @@ extension Membership {
             isGossipScheduled = true
             return outputs.append(.schedule(.gossip(life: life), at: now + configuration.gossipPeriod))
         }
+        tendCrowd(now: now, into: &outputs)
         let peers = pick(configuration.gossipFanout)
         // Alone there is nobody to tell; whoever joins is sent the whole list.
         if peers.isEmpty { updates.removeAll() }
@@ -205,7 +232,7 @@ extension Membership {
         for peer in peers where !updates.isEmpty {
             send(.gossip, to: peer.address, reliably: isBacklog, bulk: bulk, into: &outputs)
         }
-        guard !updates.isEmpty else { return }
+        guard !isGossipScheduled, !updates.isEmpty || crowd.isOn || crowd.isAsking else { return }
         isGossipScheduled = true
         outputs.append(.schedule(.gossip(life: life), at: now + configuration.gossipPeriod))
     }

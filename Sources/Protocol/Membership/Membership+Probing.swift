@@ -48,6 +48,7 @@ extension Membership {
         let wanted = failed.isEmpty || stalled ? 1 : min(2 * probesSent, Self.probesAtOnce, members.count - 1)
         (probesSent, probesAnswered) = (0, 0)
         if chaos.point(.probeSkipped) { return }
+        defer { probeSuspect(now: now, period: period, into: &outputs) }
         if wanted > 1, let witness = witness(except: failed) { probe(witness, now: now, period: period, into: &outputs) }
         // Whoever was drawn already counts as well, so that this ends.
         for _ in probesSent..<max(wanted, probesSent) {
@@ -55,6 +56,13 @@ extension Membership {
             if probes.contains(where: { $0.target.actor == members[place].record.actor }) { continue }
             probe(place, now: now, period: period, into: &outputs)
         }
+    }
+
+    private mutating func probeSuspect(now: Instant, period: Duration, into outputs: inout [Output]) {
+        guard let actor = secondOpinion.take(), suspicions[actor] != nil, let place = members.place(of: actor),
+            !probes.contains(where: { $0.target.actor == actor })
+        else { return }
+        probe(place, now: now, period: period, into: &outputs)
     }
 
     private mutating func probe(_ place: MemberTable.Place, now: Instant, period: Duration, into outputs: inout [Output]) {

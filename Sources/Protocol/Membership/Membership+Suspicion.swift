@@ -5,6 +5,8 @@ struct Suspicion: Hashable, Sendable {
     var marks: SuspicionMarks
     /// When the member is declared down. Comes nearer with each mark.
     var deadline: Instant
+    /// It rests on a list alone, and none but the suspect was told.
+    var isPrivate = false
 }
 
 /// Lifeguard's dynamic suspicion: the fewer members confirm it, the longer it lasts, because one accuser may be the
@@ -29,6 +31,7 @@ extension Membership {
             grew = true
         }
         guard grew else { return false }
+        suspicion.isPrivate = false
         let deadline = suspicion.started + suspicionTime(confirmations: suspicion.marks.count - 1)
         if deadline < suspicion.deadline {
             suspicion.deadline = deadline
@@ -46,6 +49,13 @@ extension Membership {
         guard deadline < suspicion.deadline else { return }
         suspicions[actor]?.deadline = deadline
         outputs.append(.schedule(.suspicion(actor), at: deadline))
+    }
+
+    /// In a large cluster chance brings a probe of the suspect once a period, which confirms a suspicion later than it could end. So the
+    /// few that hear of it from its first accuser probe the suspect too.
+    mutating func offerSecondOpinion(on claim: MemberClaim, by sender: ActorID) {
+        guard bitWidth(members.count) > 7, !hasBacklog, claim.marks == [MemberClaim.mark(of: sender)] else { return }
+        secondOpinion = claim.record.actor
     }
 
     /// This node's own probe of `actor` failed.
@@ -99,7 +109,9 @@ extension Membership {
         if configuration.mutants.contains(.suspicionNotWaited) { return .milliseconds(1) }
         // News crosses the cluster in time proportional to the logarithm of its size.
         let scale = max(7, bitWidth(members.count))
-        let floor = configuration.suspicionFloor * scale / 7
+        // But an objection follows its suspicion at the same pace, so those who have heard several accusers need little more time in a
+        // large cluster than in a small one; unless the objection has to wait behind other news.
+        let floor = configuration.suspicionFloor * (hasBacklog ? 8 * scale : 49 + scale) / 56
         let cap = configuration.suspicionCap * scale / 7
         // Only those who are neither the suspect nor its first accuser can confirm.
         let possible = min(configuration.confirmations, max(0, members.count - 2))

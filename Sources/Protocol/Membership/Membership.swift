@@ -11,7 +11,8 @@
 /// probe runs beside the indirect ones; identity is (actor, generation), so that a restarted node overrides its former
 /// life without waiting; lists are compared by a digest and sent only when they differ; a process that stood still notices
 /// it and accuses nobody; whoever is said to be down and was hardly suspected here is suspected first, so that two sides of a
-/// cut that has healed do not bury each other's members.
+/// cut that has healed do not bury each other's members; of large lists only the differences are sent (`ListDifference`); when many
+/// members arrive at once, the news goes along a tree and not by gossip (`Crowd`).
 public struct Membership: ~Copyable {
     /// Everything that can happen to the machine.
     public enum Event: Hashable, Sendable {
@@ -75,6 +76,8 @@ public struct Membership: ~Copyable {
     var members: MemberTable
     /// Of exactly the suspects.
     var suspicions: [ActorID: Suspicion] = [:]
+    /// Since when each of those that are down or left is gone.
+    var goneSince: [ActorID: Instant] = [:]
     var updates = UpdateQueue()
     /// The sum of what identifies each present member: equal for equal lists.
     var view: Fingerprint
@@ -85,10 +88,15 @@ public struct Membership: ~Copyable {
     var attributesView: Fingerprint
     /// Until lists are compared for the first time, whoever hears of this node hears from itself what it says about itself.
     var isIntroducing = true
+    /// This node says that it reads packed lists.
+    let isPacking: Bool
+    var crowd = Crowd()
 
     var probeOrder = ProbeOrder()
     /// The probes of the present period that were not answered yet: one, and more while members are found not to answer.
     var probes: [Probe] = []
+    /// A suspect to be probed besides in the next period.
+    var secondOpinion: ActorID?
     /// How many were sent in the present period, and how many of them were answered.
     var probesSent = 0
     var probesAnswered = 0
@@ -156,6 +164,7 @@ public struct Membership: ~Copyable {
     ) {
         self.configuration = configuration.sane
         self.identity = Member(record: identity, incarnation: 0, state: .alive, attributes: attributes)
+        isPacking = attributes.features.contains(.packedLists)
         self.limits = limits
         self.prefix = prefix
         self.bootstrap = bootstrap

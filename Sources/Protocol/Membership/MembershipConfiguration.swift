@@ -17,9 +17,9 @@ public struct MembershipConfiguration: Hashable, Sendable {
     public var healthCap = 8
 
     /// How long a member is suspected before it is declared down, once enough members have confirmed the
-    /// suspicion. Grows with the logarithm of the cluster above 127 members, as spreading a refutation takes longer.
+    /// suspicion. Grows by a 56th each time that the cluster doubles above 127 members; by a seventh while much news is pending.
     public var suspicionFloor: Duration = .milliseconds(2_500)
-    /// The same while nobody has confirmed it.
+    /// The same while nobody has confirmed it. Grows by a seventh each time that the cluster doubles above 127 members.
     public var suspicionCap: Duration = .seconds(5)
     /// Independent confirmations that shorten a suspicion to its floor (Lifeguard's K), at most 3.
     public var confirmations = 3

@@ -30,6 +30,12 @@ struct MembershipPacket: Hashable, Sendable {
         case compare(Fingerprint, attributes: Fingerprint? = nil)
         /// The items are a whole member list, or a piece of one. The sum is that of the attributes that the sender knows.
         case list(wantsAnswer: Bool, attributes: Fingerprint? = nil)
+        /// I have a long list: ask for what you lack. In a crowd: you seem not to be in it.
+        case offer(isCrowd: Bool)
+        /// The steps of `ListDifference`. Entries that are not alive are the items.
+        case summary(ListDifference.Summary)
+        case keys(ListDifference.Keys)
+        case entries(ListDifference.Entries)
         /// A kind of a later build.
         case unknown(UInt8)
     }
@@ -43,6 +49,10 @@ struct MembershipPacket: Hashable, Sendable {
         case announce = 6
         case compare = 7
         case list = 8
+        case offer = 9
+        case summary = 10
+        case keys = 11
+        case entries = 12
     }
 }
 
@@ -98,6 +108,10 @@ extension MembershipPacket.Body {
         case .announce: MembershipPacket.Kind.announce.rawValue
         case .compare: MembershipPacket.Kind.compare.rawValue
         case .list: MembershipPacket.Kind.list.rawValue
+        case .offer: MembershipPacket.Kind.offer.rawValue
+        case .summary: MembershipPacket.Kind.summary.rawValue
+        case .keys: MembershipPacket.Kind.keys.rawValue
+        case .entries: MembershipPacket.Kind.entries.rawValue
         case .unknown(let kind): kind
         }
     }
@@ -123,6 +137,10 @@ extension MembershipPacket.Body {
         case .list(let wantsAnswer, let attributes):
             writer.write(wantsAnswer ? 1 : 0 as UInt8)
             if let attributes { writer.write(attributes) }
+        case .offer(let isCrowd): writer.write(isCrowd ? 1 : 0 as UInt8)
+        case .summary(let summary): writer.write(summary)
+        case .keys(let keys): writer.write(keys)
+        case .entries(let entries): writer.write(entries)
         }
     }
 
@@ -150,6 +168,10 @@ extension MembershipPacket.Body {
             self = .compare(try record.readFingerprint(), attributes: try? record.readFingerprint())
         case .list:
             self = .list(wantsAnswer: try record.readByte() != 0, attributes: try? record.readFingerprint())
+        case .offer: self = .offer(isCrowd: try record.readByte() != 0)
+        case .summary: self = .summary(try record.readListSummary())
+        case .keys: self = .keys(try record.readListKeys())
+        case .entries: self = .entries(try record.readListEntries())
         case nil:
             self = .unknown(kind)
         }

@@ -8,6 +8,9 @@ struct ProbeOrder: Sendable {
     /// Members before this index were probed in the present round.
     private(set) var position = 0
 
+    /// Among more members a newcomer does not move the others.
+    private static let shiftedMembers = 64
+
     init() {}
 
     /// The next member to probe; nil when there is none.
@@ -23,7 +26,13 @@ struct ProbeOrder: Sendable {
     mutating func insert(_ member: MemberTable.Place, using random: inout Random) {
         if members.count == members.capacity { members.reserveCapacity(members.count + max(8, members.count / 4)) }
         let index = random.below(members.count + 1)
-        members.insert(member, at: index)
+        if members.count < Self.shiftedMembers {
+            members.insert(member, at: index)
+        } else {
+            // All that counts is whether it stands among those that were probed: the order of the others is still to be drawn.
+            members.append(member)
+            if index < position { members.swapAt(position, members.count - 1) }
+        }
         if index < position { position += 1 }
     }
 

@@ -12,7 +12,7 @@ import Testing
     }
 
     private func entry(_ number: Int) -> MemberTable.Entry {
-        MemberTable.Entry(record: record(number), state: .alive, incarnation: UInt64(number), since: .zero)
+        MemberTable.Entry(record: record(number), state: .alive, incarnation: UInt64(number))
     }
 
     @Test("member table: agrees with a naive model (random operations)", arguments: 1...3 as ClosedRange<UInt64>)
@@ -71,7 +71,7 @@ import Testing
         }
         func record(_ number: Int) -> MemberRecord { MemberRecord(actor: actor(number), address: Sample.address(1), generation: 1) }
         var table = MemberTable(own: record(0))
-        for number in 1..<300 { _ = table.insert(MemberTable.Entry(record: record(number), state: .alive, incarnation: 0, since: .zero)) }
+        for number in 1..<300 { _ = table.insert(MemberTable.Entry(record: record(number), state: .alive, incarnation: 0)) }
         table.checkInvariants()
         let sorted = (0..<300).map(actor).sorted()
         #expect(table.map(\.actor) == sorted)

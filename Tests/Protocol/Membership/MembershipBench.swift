@@ -11,11 +11,11 @@ final class MembershipBench {
 
     init(
         bootstrap: [Address] = [], known: [MemberRecord] = [], configuration: MembershipConfiguration = .init(),
-        limits: Limits = .init(), seed: UInt64 = 1
+        limits: Limits = .init(), seed: UInt64 = 1, attributes: MemberAttributes = .init()
     ) {
         machine = Membership(
-            configuration: configuration, identity: MembershipBench.record(0), cluster: 1, bootstrap: bootstrap, known: known,
-            limits: limits, random: Random(seed: seed))
+            configuration: configuration, identity: MembershipBench.record(0), attributes: attributes, cluster: 1, bootstrap: bootstrap,
+            known: known, limits: limits, random: Random(seed: seed))
     }
 
     /// The `number`-th node of the world; the machine is number 0.

@@ -125,6 +125,10 @@ import Testing
         #expect(bench.machine.suspicionTime(confirmations: 0) == .seconds(5))
         #expect(bench.machine.suspicionTime(confirmations: 1) == .milliseconds(2_500))
         bench.meet(1_000)
+        #expect(bench.machine.suspicionTime(confirmations: 0) == .seconds(5) * 10 / 7)
+        #expect(bench.machine.suspicionTime(confirmations: 3) == .milliseconds(2_500) * 59 / 56)
+        // An objection may have to wait behind other news.
+        bench.receive(.gossip, from: 1, claims: (2...200).map { Bench.claim($0, .alive, incarnation: 1) })
         #expect(bench.machine.suspicionTime(confirmations: 3) == .milliseconds(2_500) * 10 / 7)
     }
 

@@ -79,6 +79,6 @@ extension MemberTable {
     /// These members, all present; the first one is the node itself.
     init(_ records: [MemberRecord]) {
         self.init(own: records[0])
-        for record in records.dropFirst() { _ = insert(Entry(record: record, state: .alive, incarnation: 0, since: .zero)) }
+        for record in records.dropFirst() { _ = insert(Entry(record: record, state: .alive, incarnation: 0)) }
     }
 }

@@ -122,6 +122,7 @@ import Testing
             "rows": ChangesetCodec.encode(rows),
             "membership-ping": ping.encoded,
             "membership-news": claim.bytes,
+            "membership-packed": PackedMembersTests.bytes(PackedMembersTests.example),
             "broadcast-eager": eager.bytes,
             "broadcast-routed": routed.bytes,
             "broadcast-receipt": receipt.bytes,

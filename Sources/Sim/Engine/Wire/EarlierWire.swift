@@ -11,7 +11,8 @@ enum EarlierWire {
         writer.write(contentsOf: bytes.prefix(Envelope.overhead))
         do throws(MalformedInput) {
             let kind = try reader.readByte()
-            writer.write(kind)
+            // The machines behind the border would understand what such a build skips.
+            writer.write(kind <= MembershipLayout.lastKind ? kind : .max)
             let head = try reader.readBytes()
             writer.writeBytes(head.prefix(try MembershipLayout.headBytes(head)))
             let body = try reader.readBytes()

@@ -3,6 +3,9 @@ import PatinaProtocol
 /// Where the fields that the first build knew end in the records of a membership packet, and those of members' attributes begin. Written
 /// from `docs/wire-format.md`, not with the code that reads it.
 enum MembershipLayout {
+    /// The last kind of packet that the first build knew.
+    static let lastKind: UInt8 = 8
+
     /// Bytes of the sender's record before its attributes.
     static func headBytes(_ record: ArraySlice<UInt8>) throws(MalformedInput) -> Int {
         var reader = ByteReader(record)

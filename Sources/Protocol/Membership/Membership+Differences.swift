@@ -1,0 +1,204 @@
+/// Lists of large clusters: only what differs travels, and it travels packed. See `ListDifference`.
+extension Membership {
+    /// A list of up to so many members is about one datagram: it is sent whole, and all news of them goes by gossip.
+    static let smallCluster = 24
+    /// Up to so many keys are sent at once: a summary would save less than its round trip costs.
+    private static let keysWithoutSummary = 256
+    /// Members that one list may say to be down which are present here. After a long cut each side says it of the whole other one, in
+    /// hundreds of comparisons at a time; each asks a few, and their objections reach everybody.
+    static let doubtsAtOnce = 64
+    /// How long a node that has asked for a list asks nobody else for one.
+    private static let listPatience = Duration.seconds(1)
+
+    /// Whether this node has packed lists, and its messages have room for all its keys.
+    var hasPackedLists: Bool { isPacking && 5 * members.count + 2_048 <= limits.messageBytes }
+
+    /// Whether it is both possible and worth it to tell a member the differences instead of the list.
+    func tellsDifferences(to peer: MemberRecord) -> Bool {
+        guard members.remembered > Self.smallCluster, hasPackedLists, let place = members.place(of: peer.actor) else { return false }
+        return members[place].record == peer && readsPackedLists(place)
+    }
+
+    func readsPackedLists(_ place: MemberTable.Place) -> Bool {
+        attributes.traits[Int(members[place].attributes)].features.contains(.packedLists)
+    }
+
+    /// Of the present members, in their order.
+    private func hashes(salt: UInt32) -> [UInt64] {
+        let own = identity.attributes.digest
+        return members.indices.map { position in
+            let place = members.place(at: position)
+            let entry = members[place]
+            let digest = place == MemberTable.own ? own : attributes.digests[Int(entry.attributes)]
+            return ListDifference.hash(entry.record, incarnation: entry.incarnation, attributes: digest, salt: salt)
+        }
+    }
+
+    // MARK: The steps
+
+    /// Begins to find the differences with a member.
+    mutating func reconcile(with peer: MemberRecord, link: ListDifference.Link = .none, now: Instant, into outputs: inout [Output]) {
+        crowd.awaited = (peer.actor, now + Self.listPatience)
+        let salt = UInt32(truncatingIfNeeded: gossipRandom.next())
+        let hashes = hashes(salt: salt)
+        if hashes.count <= Self.keysWithoutSummary {
+            let keys = ListDifference.Keys(link: link, salt: salt, buckets: [true], keys: hashes.map(ListDifference.key).sorted())
+            return sendAlone(.keys(keys), to: peer, into: &outputs)
+        }
+        let bits = min((bitWidth(hashes.count) + 3) / 2, ListDifference.bucketBitsLimit)
+        sendAlone(.summary(.init(link: link, salt: salt, sums: ListDifference.sums(hashes, buckets: 1 << bits))), to: peer, into: &outputs)
+    }
+
+    mutating func answer(_ summary: ListDifference.Summary, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
+        let link = linkHeard(summary.link, from: peer, now: now)
+        let hashes = hashes(salt: summary.salt)
+        let buckets = zip(ListDifference.sums(hashes, buckets: summary.sums.count), summary.sums).map { $0 != $1 }
+        guard buckets.contains(true) else { return sendEntries([], to: peer, link: link, into: &outputs) }
+        isExchangeUrgent = true
+        let keys = hashes.filter { buckets[ListDifference.bucket($0, of: buckets.count)] }.map(ListDifference.key).sorted()
+        sendAlone(.keys(.init(link: link, salt: summary.salt, buckets: buckets, keys: keys)), to: peer, into: &outputs)
+    }
+
+    mutating func answer(_ theirs: ListDifference.Keys, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
+        let link = linkHeard(theirs.link, from: peer, now: now)
+        var isKnown = [Bool](repeating: false, count: theirs.keys.count)
+        var lacking: [MemberTable.Place] = []
+        for (position, hash) in hashes(salt: theirs.salt).enumerated() {
+            guard theirs.buckets[ListDifference.bucket(hash, of: theirs.buckets.count)] else { continue }
+            if let index = theirs.keys.position(ofKey: ListDifference.key(hash)), !isKnown[index] {
+                isKnown[index] = true
+            } else {
+                lacking.append(members.place(at: position))
+            }
+        }
+        let wanted = zip(theirs.keys, isKnown).compactMap { $1 ? nil : $0 }
+        if !lacking.isEmpty || !wanted.isEmpty { isExchangeUrgent = true }
+        if wanted.isEmpty, crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
+        sendEntries(lacking, to: peer, link: link, salt: theirs.salt, wanted: wanted, into: &outputs)
+    }
+
+    /// Takes in what a packet of entries has, packed and as items, and answers it.
+    mutating func learn(
+        _ entries: ListDifference.Entries, and items: [MemberClaim], from peer: MemberRecord, now: Instant, into outputs: inout [Output]
+    ) {
+        _ = linkHeard(entries.link, from: peer, now: now)
+        if crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
+        // Those of which the sender has not heard that they are gone: its keys cannot show it.
+        var gone: [MemberTable.Place] = []
+        var doubts = 0
+        for index in 0..<(entries.members.rows.count + items.count) {
+            let isItem = index >= entries.members.rows.count
+            let claim = isItem ? items[index - entries.members.rows.count] : entries.members.claim(entries.members.rows[index])
+            let place = members.place(of: claim.record.actor)
+            if let place, place != MemberTable.own {
+                let known = members[place].precedence
+                if !known.state.isPresent, claim.state.isPresent, known > claim.precedence { gone.append(place) }
+                if known.state.isPresent, claim.state == .down {
+                    if doubts < Self.doubtsAtOnce, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { doubts += 1 }
+                    continue
+                }
+            }
+            learn(claim, about: place, by: peer.actor, wholesale: true, now: now, into: &outputs)
+        }
+        var answer = corrections(among: gone)
+        guard !answer.isEmpty || !entries.wanted.isEmpty else { return }
+        if !entries.wanted.isEmpty {
+            for (position, hash) in hashes(salt: entries.salt).enumerated()
+            where entries.wanted.position(ofKey: ListDifference.key(hash)) != nil {
+                answer.append(members.place(at: position))
+            }
+        }
+        sendEntries(answer, to: peer, into: &outputs)
+    }
+
+    /// All that have left, and `doubtsAtOnce` of those that are down.
+    private mutating func corrections(among gone: [MemberTable.Place]) -> [MemberTable.Place] {
+        var down = gone.filter { members[$0].state == .down }
+        if down.count > Self.doubtsAtOnce { gossipRandom.shuffle(&down) }
+        return gone.filter { members[$0].state == .left } + down.prefix(Self.doubtsAtOnce)
+    }
+
+    /// A list says that a member is down which is present here. That may be long over, so the member is asked, and nobody else hears of it
+    /// unless it is silent. Returns whether it was asked.
+    private mutating func question(
+        _ claim: MemberClaim, at place: MemberTable.Place, by sender: ActorID, now: Instant, into outputs: inout [Output]
+    ) -> Bool {
+        var claim = claim
+        claim.state = .suspect
+        claim.marks = [MemberClaim.mark(of: sender)]
+        guard claim.precedence > members[place].precedence else { return false }
+        adopt(claim, at: place, isNews: false, now: now, into: &outputs)
+        suspicions[claim.record.actor]?.isPrivate = true
+        // A ping, because that is answered also by who has objected already.
+        lastSequence += 1
+        let ping = MembershipPacket.Body.ping(sequence: lastSequence, target: claim.record.actor, digest: digest)
+        var writer = packet(ping, withAttributes: false, capacity: MembershipPacket.headBytes)
+        claim.write(to: &writer)
+        emit(writer.bytes, to: claim.record.address, reliably: true, into: &outputs)
+        return true
+    }
+
+    // MARK: Out
+
+    /// Sends a message without news, but for what is held against the receiver, and a claim about the member that is `named`.
+    mutating func sendAlone(
+        _ body: MembershipPacket.Body, to peer: MemberRecord, naming named: MemberTable.Place? = nil, into outputs: inout [Output]
+    ) {
+        var writer = packet(body, withAttributes: true, capacity: MembershipPacket.headBytes)
+        if let place = members.place(of: peer.actor), members[place].state != .alive { claim(about: place).write(to: &writer) }
+        if let named { claim(about: named, withAttributes: true).write(to: &writer) }
+        emit(writer.bytes, to: peer.address, reliably: true, into: &outputs)
+    }
+
+    /// Sends what is known of some members, in as many messages as it takes, and at least one. Those that are alive must ascend by actor.
+    mutating func sendEntries(
+        _ places: [MemberTable.Place], to peer: MemberRecord, link: ListDifference.Link = .none, salt: UInt32 = 0, wanted: [UInt32] = [],
+        introducing: Bool = true, into outputs: inout [Output]
+    ) {
+        let limit = min(chaos.point(.listSplit) ? 1_024 : configuration.listMessageBytes, limits.messageBytes) + prefix.count
+        var entries = ListDifference.Entries(link: link, salt: salt, wanted: wanted)
+        // The head of the packet tells of this node.
+        var pieces = [places.filter { $0 != MemberTable.own }[...]]
+        while let piece = pieces.popLast() {
+            let bytes = piece.count <= PackedMembers.countLimit ? encode(piece, in: entries, introducing: introducing) : nil
+            if let bytes, bytes.count <= limit || piece.count <= 1 {
+                emit(bytes, to: peer.address, reliably: true, into: &outputs)
+                entries.wanted = []
+            } else {
+                pieces += [piece.dropFirst(piece.count / 2), piece.prefix(piece.count / 2)]
+            }
+        }
+    }
+
+    private func encode(_ places: ArraySlice<MemberTable.Place>, in empty: ListDifference.Entries, introducing: Bool) -> [UInt8] {
+        var entries = empty
+        var items: [MemberClaim] = []
+        // By the index in the pool: the index in the packet, plus one.
+        var indices = [UInt16](repeating: 0, count: places.isEmpty ? 0 : attributes.digests.count)
+        entries.members.rows.reserveCapacity(places.count)
+        for place in places {
+            let entry = members[place]
+            guard entry.state == .alive || (entry.state == .suspect && suspicions[entry.record.actor]?.isPrivate == true) else {
+                items.append(claim(about: place, withAttributes: entry.state.isPresent))
+                continue
+            }
+            if indices[Int(entry.attributes)] == 0 {
+                entries.members.attributes.append(attributes[entry.attributes].bytes[...])
+                indices[Int(entry.attributes)] = UInt16(entries.members.attributes.count)
+            }
+            let index = Int(indices[Int(entry.attributes)]) - 1
+            entries.members.rows.append(PackedMembers.Row(record: entry.record, incarnation: entry.incarnation, attributes: index))
+        }
+        var writer = packet(.entries(entries), withAttributes: introducing, capacity: 2 * MembershipPacket.headBytes + 18 * places.count)
+        for item in items { item.write(to: &writer) }
+        return writer.bytes
+    }
+}
+
+extension [UInt32] {
+    /// Where a key stands first among ascending ones.
+    fileprivate func position(ofKey key: UInt32) -> Int? {
+        let index = partitioningIndex { $0 >= key }
+        return index < count && self[index] == key ? index : nil
+    }
+}

@@ -25,5 +25,8 @@ extension Node {
             unheard.removeAll(keepingCapacity: true)
             room -= 1
         }
+        // They have not just arrived.
+        membership.crowd.clearArrivals()
+        membership.crowd.busyUntil = .zero
     }
 }

@@ -5,8 +5,8 @@
 /// from then on each passes on what it learns elsewhere. So every arrival crosses every link once.
 ///
 /// Nodes enter and leave this state each by itself. Who is not in it gossips what it learns; who is offers a link to those that gossip.
-/// What is lost with a link is found by the next link, or when lists are compared. Suspicions, objections to them and departures always
-/// go by gossip: they come when links break.
+/// What is lost with a link is found by the next link, or when lists are compared. Suspicions and departures always go by gossip, and so do
+/// objections wherever the suspicion was heard: they come when links break.
 struct Crowd: Sendable {
     /// An arrival keeps a node busy for so long: more than five a second add up.
     static let busyPerArrival = Duration.milliseconds(200)

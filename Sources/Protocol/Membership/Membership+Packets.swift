@@ -69,13 +69,15 @@ extension Membership {
             offerLink(to: sender, whoTold: packet.claims, into: &outputs)
             tellIfDown(sender, into: &outputs)
         case .announce:
-            if tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
+            // What it says now counts: a former build that was put back with its database has the generation of the later one.
+            let isPacking = (try? MemberAttributes(bytes: packet.attributes))?.features.contains(.packedLists) ?? false
+            if isPacking, tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: false, withAttributes: true, into: &outputs)
         case .compare(let theirs, let attributes):
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             guard theirs != view || knowsOthers else { return tellIfDown(sender, into: &outputs) }
             isExchangeUrgent = true
-            if tellsDifferences(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
+            if attributes != nil, tellsDifferences(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: true, withAttributes: knowsOthers, into: &outputs)
         case .list(let wantsAnswer, let attributes):
             guard wantsAnswer else { return tellIfDown(sender, into: &outputs) }

@@ -7,7 +7,10 @@ extension Membership {
         attributesView -= Membership.attributesElement(identity.record, identity.attributes)
         identity.attributes = identity.attributes.with(.foundRegion, content.bytes)
         attributesView += Membership.attributesElement(identity.record, identity.attributes)
+        let linked = crowd.links.map(\.peer.address)
         changeIdentity(generation: identity.record.generation + 1, incarnation: 0)
+        // Their links were to the former generation: they have to know, so that they make new ones.
+        for address in linked { send(.gossip, to: address, reliably: true, into: &outputs) }
         unseen.note(MemberTable.own, isUrgent: false, now: now)
         spread(MemberTable.own, now: now, into: &outputs)
     }

@@ -93,6 +93,11 @@ extension Membership {
             outputs.append(.schedule(.suspicion(actor), at: deadline))
             return
         }
+        if suspicion.isPrivate {
+            // Only the way from here has failed. Others may reach the member, and then it objects.
+            suspicions[actor] = beginSuspicion(of: actor, by: suspicion.marks, now: now, into: &outputs)
+            return spread(place, now: now, into: &outputs)
+        }
         if chaos.point(.suspicionLate) {
             let deadline = now + .milliseconds(500)
             suspicions[actor]?.deadline = deadline

@@ -27,6 +27,6 @@ extension Node {
         }
         // They have not just arrived.
         membership.crowd.clearArrivals()
-        membership.crowd.busyUntil = .zero
+        (membership.crowd.busyUntil, membership.crowd.learnt) = (.zero, 0)
     }
 }

@@ -58,7 +58,7 @@ final class RegionalNet {
             change(&configuration.broadcast)
             var table = MemberTable(own: Sample.record(number))
             for other in 0..<count where other != number && views.knows(number, other) {
-                var entry = MemberTable.Entry(record: Sample.record(other), state: .alive, incarnation: 0, since: .zero)
+                var entry = MemberTable.Entry(record: Sample.record(other), state: .alive, incarnation: 0)
                 entry.attributes = former.contains(other) ? 0 : AttributePool.Index(other % regions + 1)
                 _ = table.insert(entry)
             }

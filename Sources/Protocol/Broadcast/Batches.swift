@@ -10,14 +10,14 @@ struct Batches: Sendable {
 
     private var windowEnd = Instant.zero
     private var prompt = 0
-    private var waiting: [(route: Route, payloads: [Payload])] = []
+    private var waiting: [(route: ChunkRoute, payloads: [Payload])] = []
     private(set) var count = 0
 
     /// Nil when nothing waits.
     var deadline: Instant? { count > 0 ? windowEnd : nil }
 
     /// False when the chunk is to be sent now.
-    mutating func hold(_ payload: Payload, for route: Route, now: Instant) -> Bool {
+    mutating func hold(_ payload: Payload, for route: ChunkRoute, now: Instant) -> Bool {
         if now >= windowEnd, count == 0 { (windowEnd, prompt) = (now + Self.window, 0) }
         prompt += 1
         guard prompt > Self.promptLimit, count < Self.waitingLimit else { return false }
@@ -31,7 +31,7 @@ struct Batches: Sendable {
     }
 
     /// Everything that waits, when its time has come, nothing more fits, or there is no time to lose.
-    mutating func take(now: Instant, isUrgent: Bool) -> [(route: Route, payloads: [Payload])] {
+    mutating func take(now: Instant, isUrgent: Bool) -> [(route: ChunkRoute, payloads: [Payload])] {
         guard count > 0, isUrgent || now >= windowEnd || count == Self.waitingLimit else { return [] }
         defer { (waiting, count) = ([], 0) }
         return waiting

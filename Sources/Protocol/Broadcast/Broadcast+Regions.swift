@@ -19,11 +19,11 @@ extension Broadcast {
     mutating func originate(_ payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // What is bulky goes down the second tree alone: what is written next is not behind it on the links of the first.
         let isBulky = payloads.first?.isBulky == true
-        take(Route(tree: isBulky ? .second : .first, duty: .world), for: payloads, now: now, context: context, into: &outputs)
+        take(ChunkRoute(tree: isBulky ? .second : .first, duty: .world), for: payloads, now: now, context: context, into: &outputs)
     }
 
     /// Does what a route says, now or with the next batch.
-    mutating func take(_ route: Route, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
+    mutating func take(_ route: ChunkRoute, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // What came together has waited already.
         if payloads.count == 1, !payloads[0].isBulky, batches.hold(payloads[0], for: route, now: now) {
             return sendBatches(now: now, context: context, into: &outputs)
@@ -39,14 +39,14 @@ extension Broadcast {
     }
 
     private mutating func carryOut(
-        _ route: Route, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]
+        _ route: ChunkRoute, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]
     ) {
         refreshMap(context)
         for parcel in parcels(of: payloads) {
             switch route.duty {
             case .none: return
             case .span(let span): cover(span, with: parcel, route, now: now, context: context, into: &outputs)
-            case .region(home): cover(Route.Span(), with: parcel, route, now: now, context: context, into: &outputs)
+            case .region(home): cover(ChunkRoute.Span(), with: parcel, route, now: now, context: context, into: &outputs)
             case .region: hand(parcel, route, now: now, context: context, into: &outputs)
             case .world:
                 for region in map.regions where region.name != home {
@@ -54,9 +54,9 @@ extension Broadcast {
                 }
                 // Only an origin has the world of the first tree.
                 if route.tree == .first, hasSecondTree {
-                    hand(parcel, Route(tree: .second, duty: .world), now: now, context: context, into: &outputs)
+                    hand(parcel, ChunkRoute(tree: .second, duty: .world), now: now, context: context, into: &outputs)
                 }
-                cover(Route.Span(), with: parcel, route, now: now, context: context, into: &outputs)
+                cover(ChunkRoute.Span(), with: parcel, route, now: now, context: context, into: &outputs)
             }
         }
     }
@@ -77,7 +77,7 @@ extension Broadcast {
         return parcels
     }
 
-    private func message(_ parcel: Parcel, _ route: Route, ticket: Ticket? = nil) -> [UInt8] {
+    private func message(_ parcel: Parcel, _ route: ChunkRoute, ticket: Ticket? = nil) -> [UInt8] {
         var writer = envelope.writer(capacity: RoutedHead.bytes + parcel.body.count)
         writer.write(RoutedHead(route: route, ticket: ticket, count: parcel.chunks.count), chunks: parcel.body.bytes)
         return writer.bytes
@@ -88,7 +88,7 @@ extension Broadcast {
     /// Brings chunks to every member of a span. Where it is cut does not depend on who cuts it, so that duties of all origins are equal and
     /// travel together.
     private mutating func cover(
-        _ span: Route.Span, with parcel: Parcel, _ route: Route, now: Instant, context: NodeContext, into outputs: inout [Output]
+        _ span: ChunkRoute.Span, with parcel: Parcel, _ route: ChunkRoute, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) {
         let members = context.members
         let indices = map.indices(in: span, of: members)
@@ -101,10 +101,10 @@ extension Broadcast {
             return
         }
         let parts = min(configuration.fanout, (indices.count - 1) / configuration.fanout + 1)
-        var own: Route.Span?
+        var own: ChunkRoute.Span?
         for part in 0..<parts {
             let (start, end) = (indices.lowerBound + indices.count * part / parts, indices.lowerBound + indices.count * (part + 1) / parts)
-            let piece = Route.Span(
+            let piece = ChunkRoute.Span(
                 start: part == 0 ? span.start : members[map.local[start]].record.actor,
                 end: part == parts - 1 ? span.end : members[map.local[end]].record.actor)
             if (start..<end).contains(map.ownIndex) {
@@ -120,7 +120,7 @@ extension Broadcast {
 
     /// Gives a duty to the best member for it that has not been `tried`.
     private mutating func hand(
-        _ parcel: Parcel, _ route: Route, after former: Handovers.Handover? = nil, now: Instant, context: NodeContext,
+        _ parcel: Parcel, _ route: ChunkRoute, after former: Handovers.Handover? = nil, now: Instant, context: NodeContext,
         into outputs: inout [Output]
     ) {
         let tried = former.map { $0.tried + [$0.member] } ?? []
@@ -152,20 +152,20 @@ extension Broadcast {
     /// Asks for nothing but a receipt.
     mutating func greet(_ member: MemberRecord, now: Instant, into outputs: inout [Output]) {
         let ticket = Ticket(address: address, number: handovers.ticket(now: now))
-        send(message(Parcel(), Route(tree: .first, duty: .none), ticket: ticket), to: member.address, into: &outputs)
+        send(message(Parcel(), ChunkRoute(tree: .first, duty: .none), ticket: ticket), to: member.address, into: &outputs)
     }
 
     /// Hands what was not answered in time to others.
     mutating func handOverAgain(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for late in handovers.overdue(now: now) {
             refreshMap(context)
-            let route = Route(tree: late.route.tree, duty: late.route.duty, isRepair: true)
+            let route = ChunkRoute(tree: late.route.tree, duty: late.route.duty, isRepair: true)
             let payloads = late.chunks.compactMap { cache.payload($0) }
             for parcel in parcels(of: payloads) { hand(parcel, route, after: late, now: now, context: context, into: &outputs) }
         }
     }
 
-    private func bearer(of route: Route, except tried: [ActorID], mayDetour: Bool, now: Instant, members: MemberTable)
+    private func bearer(of route: ChunkRoute, except tried: [ActorID], mayDetour: Bool, now: Instant, members: MemberTable)
         -> MemberTable.Place?
     {
         var choice = Choice(tried: tried, handovers: handovers, members: members, now: now)
@@ -178,7 +178,8 @@ extension Broadcast {
             for isSuited in [true, false] {
                 for step in 0..<indices.count {
                     let index = indices.lowerBound + (start + step) % indices.count
-                    guard index != map.ownIndex, (Route.Tree(of: members[map.local[index]].record.actor) == route.tree) == isSuited else {
+                    guard index != map.ownIndex, (ChunkRoute.Tree(of: members[map.local[index]].record.actor) == route.tree) == isSuited
+                    else {
                         continue
                     }
                     if choice.accepts(map.local[index]) { return map.local[index] }
@@ -224,7 +225,7 @@ extension Broadcast {
             return false
         }
 
-        mutating func gateway(of region: RegionMap.Region, in tree: Route.Tree) -> MemberTable.Place? {
+        mutating func gateway(of region: RegionMap.Region, in tree: ChunkRoute.Tree) -> MemberTable.Place? {
             for rank in RegionMap.Region.ranks {
                 if let place = region.gateway(rank, in: tree), accepts(place) { return place }
             }

@@ -1,8 +1,8 @@
 /// Pushes changes through the cluster and repairs what a link or a dead node lost.
 ///
-/// A new chunk goes down the regional trees, as it came (`Route`); in a small cluster, and while former builds are there, down the ring
-/// tree of its origin (`RingTree`). Its name is collected and announced to others. Whoever hears a name and does not see the chunk soon asks
-/// for it (`MissingChunks`), and is answered from the `PayloadCache`. What is still missing then is the business of sync.
+/// A new chunk goes down the regional trees, as it came (`ChunkRoute`); in a small cluster, and while former builds are there, down the
+/// ring tree of its origin (`RingTree`). Its name is collected and announced to others. Whoever hears a name and does not see the chunk
+/// soon asks for it (`MissingChunks`), and is answered from the `PayloadCache`. What is still missing then is the business of sync.
 ///
 /// A chunk is passed on at first sight, before the store has answered, and even when the queue before the store is full:
 /// one slow disk must not cut off everybody below it in the tree. But only the store's answer makes a chunk *known*, so

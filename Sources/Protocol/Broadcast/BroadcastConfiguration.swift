@@ -7,7 +7,8 @@ public struct BroadcastConfiguration: Hashable, Sendable {
     public var shape: Shape = .regions
     /// Regional trees that carry each chunk, 1 or 2. The second one doubles what is sent, and spares the round trip of a repair.
     public var trees = 2
-    /// Trees: children of a node, at least 2; up to twice as many members are reached directly. Flood: random members that a new chunk is pushed to.
+    /// Trees: children of a node, at least 2; up to twice as many members are reached directly.
+    /// Flood: random members that a new chunk is pushed to.
     public var fanout = 8
     /// How long announcements are collected before they are sent.
     public var announceInterval: Duration = .milliseconds(50)

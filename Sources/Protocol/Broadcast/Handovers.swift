@@ -3,7 +3,7 @@ struct Handovers: Sendable {
     struct Handover: Sendable {
         let ticket: UInt64
         let member: ActorID
-        let route: Route
+        let route: ChunkRoute
         let chunks: [ChunkID]
         /// Who was given the same before, and did not answer.
         let tried: [ActorID]

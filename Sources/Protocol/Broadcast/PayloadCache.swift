@@ -10,7 +10,7 @@ struct PayloadCache: Sendable {
         /// False for a chunk that came by graft, or went down the regional trees alone: a late eager copy is still pushed on, once.
         var isPushed: Bool
         fileprivate var inserted: Instant
-        /// `Route.mark` of the last duty in each tree.
+        /// `ChunkRoute.mark` of the last duty in each tree.
         fileprivate var duties = SIMD2<UInt64>.zero
     }
 
@@ -33,7 +33,7 @@ struct PayloadCache: Sendable {
     func payload(_ id: ChunkID) -> Payload? { entries[id].map { Payload(id: id, bytes: $0.bytes, hops: $0.hops) } }
 
     /// False when that duty was the last one for the chunk in its tree: whoever hands it over again has missed the receipt.
-    mutating func markDone(_ id: ChunkID, _ route: Route) -> Bool {
+    mutating func markDone(_ id: ChunkID, _ route: ChunkRoute) -> Bool {
         guard let index = entries.index(forKey: id) else { return true }
         let (tree, mark) = (Int(route.tree.rawValue), route.mark)
         defer { entries.values[index].duties[tree] = mark }

@@ -12,7 +12,7 @@ struct RegionMap: Sendable {
         fileprivate var second = Ranking()
 
         /// The gateway for a tree, then who stands in for it. The node itself is not among them.
-        func gateway(_ rank: Int, in tree: Route.Tree) -> Place? {
+        func gateway(_ rank: Int, in tree: ChunkRoute.Tree) -> Place? {
             let ranking = (tree == .first) == (rank % 2 == 0) ? first : second
             return rank < 2 ? ranking.best?.place : ranking.next?.place
         }
@@ -64,7 +64,7 @@ struct RegionMap: Sendable {
             let index = regions.partitioningIndex { $0.name >= traits.region }
             if index == regions.count || regions[index].name != traits.region { regions.insert(Region(name: traits.region), at: index) }
             let score = mixed(mixed(other.high ^ actor.low) ^ other.low)
-            switch Route.Tree(of: other) {
+            switch ChunkRoute.Tree(of: other) {
             case .first: regions[index].first.offer(place, score: score)
             case .second: regions[index].second.offer(place, score: score)
             }
@@ -77,7 +77,7 @@ struct RegionMap: Sendable {
     }
 
     /// Those of `local` whose actors lie in a span.
-    func indices(in span: Route.Span, of members: MemberTable) -> Range<Int> {
+    func indices(in span: ChunkRoute.Span, of members: MemberTable) -> Range<Int> {
         let start = local.partitioningIndex { members[$0].record.actor >= span.start }
         let end = span.end.map { end in local.partitioningIndex { members[$0].record.actor >= end } } ?? local.count
         return start..<max(start, end)

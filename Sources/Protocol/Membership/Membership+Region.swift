@@ -1,5 +1,5 @@
 extension Membership {
-    /// Tells the cluster which region this node has found to be its own. Attributes never change within a generation, so it takes a new one.
+    /// Tells the cluster which region this node has found to be its own. That takes a new generation: attributes never change within one.
     mutating func say(foundRegion region: UInt64, now: Instant, into outputs: inout [Output]) {
         guard phase == .running, identity.record.generation < MemberClaim.counterLimit else { return }
         var content = ByteWriter()

@@ -28,7 +28,7 @@ import Testing
     func disjoint() {
         let net = RegionalNet(96, regions: 2) { $0.fanout = 6 }
         net.write(at: 4)
-        let inner = [Route.Tree.first, .second].map { tree in
+        let inner = [ChunkRoute.Tree.first, .second].map { tree in
             Set(net.sent.filter { $0.head?.route.tree == tree && $0.head?.ticket != nil }.map(\.to))
         }
         #expect(inner[0].count > 6 && inner[1].count > 6)

@@ -48,7 +48,7 @@ import Testing
         // A field that comes or goes belongs into HeaderCodec.swift, its new number here, and EventLog.format is raised.
         #expect(Mirror(reflecting: EventLogSamples.header.configuration).children.count == 16)
         #expect(Mirror(reflecting: MembershipConfiguration()).children.count == 14 + 7 + 1)
-        #expect(Mirror(reflecting: BroadcastConfiguration()).children.count == 1 + 4 + 3 + 1)
+        #expect(Mirror(reflecting: BroadcastConfiguration()).children.count == 2 + 4 + 4 + 1)
         #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 3 + 2)
         #expect(Mirror(reflecting: Limits()).children.count == 22)
     }
@@ -340,7 +340,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "bf6f07d2ac66ad6ba1db92c14aeb5d2b")
+        #expect("\(hasher.finish())" == "98039f3e4e2e25994af6a16f14b7039a")
     }
 }
 

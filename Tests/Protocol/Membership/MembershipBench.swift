@@ -46,10 +46,11 @@ final class MembershipBench {
     @discardableResult
     func receive(
         _ body: MembershipPacket.Body, from number: UInt64, generation: UInt64 = 1, incarnation: UInt64 = 0,
-        claims: [MemberClaim] = [], reliably: Bool = false
+        claims: [MemberClaim] = [], reliably: Bool = false, attributes: MemberAttributes = .init()
     ) -> [Membership.Output] {
         let packet = MembershipPacket(
-            sender: MembershipBench.record(number, generation: generation), incarnation: incarnation, body: body, claims: claims)
+            sender: MembershipBench.record(number, generation: generation), incarnation: incarnation, attributes: attributes.bytes[...],
+            body: body, claims: claims)
         let bytes = packet.encoded[...]
         return handle(reliably ? .messageReceived(bytes, from: source) : .datagramReceived(bytes, from: source))
     }

@@ -50,7 +50,7 @@ import Testing
     func difference() {
         let (first, second) = (bench(0, knowing: 1...400), bench(1, knowing: [0] + Array(2...399) + [401]))
         second.receive(.gossip, from: 2, claims: [alive(7, generation: 2), Bench.claim(8, .left)])
-        let bytes = talk([first, second], after: first.receive(.compare(.zero), from: 1, reliably: true))
+        let bytes = talk([first, second], after: first.receive(.compare(.zero, attributes: .zero), from: 1, reliably: true))
         #expect(first.machine.alive == second.machine.alive)
         #expect(first.machine.attributesView == second.machine.attributesView)
         #expect(first.machine.alive.count == 401)
@@ -63,10 +63,12 @@ import Testing
         let bench = bench(knowing: 1...40)
         let answers = bench.receive(.announce, from: 50).packets
         #expect(answers.map(\.packet.claims.count) == [41])
-        #expect(bench.receive(.announce, from: 40).packets.map(\.packet.body) == [.offer(isCrowd: false)])
+        #expect(bench.receive(.announce, from: 40, attributes: Self.packing).packets.map(\.packet.body) == [.offer(isCrowd: false)])
+        // It was put back with its database, and has the generation of the later build.
+        #expect(bench.receive(.announce, from: 40).packets.map(\.packet.claims.count) == [41])
     }
 
-    @Test("long lists: of many that are said to be down a few are asked, and nobody else hears of it")
+    @Test("long lists: of many that are said to be down a few are asked, and others hear only of those that stay silent")
     func doubts() {
         let bench = bench(knowing: 1...100)
         let sent = bench.receive(.entries(.init()), from: 1, claims: (2...100).map { Bench.claim($0, .down) }, reliably: true).packets
@@ -76,7 +78,10 @@ import Testing
         bench.receive(.gossip, from: 2, incarnation: 1)
         bench.fire(.suspicion(Bench.record(2).actor), after: .seconds(5))
         bench.fire(.suspicion(Bench.record(3).actor), after: .zero)
-        #expect([bench.state(of: 2), bench.state(of: 3)] == [.alive, .down])
+        #expect([bench.state(of: 2), bench.state(of: 3)] == [.alive, .suspect])
+        #expect(!bench.machine.updates.isEmpty)
+        bench.fire(.suspicion(Bench.record(3).actor), after: .seconds(5))
+        #expect(bench.state(of: 3) == .down)
     }
 
     @Test("crowd: who is named a parent that does not answer asks the one who named it")

@@ -90,7 +90,8 @@ import Testing
             for round in 0..<100 {
                 var changed = bytes
                 changed[random.below(bytes.count)] = UInt8(truncatingIfNeeded: random.next() >> random.below(UInt64(64)))
-                if let read = try? MembershipPacket(changed[...]) { #expect((try? MembershipPacket(read.encoded[...])) != nil) }
+                let read = try? MembershipPacket(changed[...])
+                #expect((read == nil) == (read.flatMap { try? MembershipPacket($0.encoded[...]) } == nil))
                 // Reading what is sent objects to what cannot be read.
                 _ = bench.handle(.messageReceived(changed[...], from: bench.source)).packets
                 if round % 10 == 0 { _ = bench.fire(.gossip(life: bench.machine.life), after: .milliseconds(200)).packets }

@@ -22,9 +22,9 @@ import Testing
 
     // MARK: Broadcast
 
-    @Test("cluster: every write reaches 20 nodes by the tree alone, once, within four hops (seed)", arguments: [1, 2, 3] as [UInt64])
+    @Test("cluster: every write reaches 20 nodes by the ring tree alone, once, within four hops (seed)", arguments: [1, 2, 3] as [UInt64])
     func everyWriteArrives(seed: UInt64) throws {
-        let cluster = joined(20, seed: seed) { $0.broadcast.fanout = 3 }
+        let cluster = joined(20, seed: seed) { ($0.broadcast.fanout, $0.broadcast.shape) = (3, .ring) }
         for round in 0..<5 {
             for number in cluster.members.indices { cluster.transact(number, chunks: round == 2 ? 3 : 1) }
             cluster.run(for: .milliseconds(50))
@@ -53,12 +53,12 @@ import Testing
     }
 
     @Test(
-        "cluster: below a crashed inner node the write arrives by graft, long before the crash is noticed (seed)",
+        "cluster: below a crashed inner node of the ring tree the write arrives by graft, long before the crash is noticed (seed)",
         arguments: [4, 5, 6] as [UInt64])
     func crashedInnerNode(seed: UInt64) throws {
         // No sync: the repair has to do it alone.
         let cluster = joined(20, seed: seed) {
-            $0.broadcast.fanout = 3
+            ($0.broadcast.fanout, $0.broadcast.shape) = (3, .ring)
             $0.sync.settleTime = .seconds(100)
             $0.sync.minimumInterval = .seconds(1_000)
             $0.sync.maximumInterval = .seconds(1_000)

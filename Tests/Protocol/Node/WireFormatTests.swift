@@ -100,7 +100,8 @@ import Testing
         eager.write(.eager, hops: 1, chunk: chunk.bytes[...])
         var routed = broadcast.writer()
         let ticket = Ticket(address: Address(ipv4: 0x0A00_0009, port: 4_001), number: 300)
-        routed.write(RoutedHead(route: Route(tree: .second, duty: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
+        routed.write(
+            RoutedHead(route: ChunkRoute(tree: .second, duty: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
         var receipt = broadcast.writer()
         receipt.write(receipt: 300, from: Sample.actor(2))
         let versions = VersionList(address: Address(ipv4: 0x0A00_0009, port: 4_001), actor: actor, versions: [5, 300])

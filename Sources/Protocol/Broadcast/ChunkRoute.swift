@@ -1,8 +1,8 @@
 /// What the receiver of chunks is to do with them, besides storing them.
 ///
-/// A route names a part of the cluster, not members. Whoever takes it on divides it by what it knows itself, so nodes whose lists of members
-/// differ neither leave out nor double anybody but those that the last of them has not heard of.
-struct Route: Hashable, Sendable {
+/// A route names a part of the cluster, not members. Whoever takes it on divides it by what it knows itself, so nodes whose lists of
+/// members differ double nobody, and leave out only those that the last of them has not heard of.
+struct ChunkRoute: Hashable, Sendable {
     enum Duty: Hashable, Sendable {
         case none
         /// The members of the receiver's own region whose actors lie within.
@@ -46,7 +46,7 @@ struct Route: Hashable, Sendable {
         return hasher.finish().low | 1
     }
 
-    func with(_ duty: Duty) -> Route { Route(tree: tree, duty: duty, isRepair: isRepair) }
+    func with(_ duty: Duty) -> ChunkRoute { ChunkRoute(tree: tree, duty: duty, isRepair: isRepair) }
 }
 
 /// Asks for a receipt.
@@ -69,7 +69,7 @@ struct Payload: Sendable {
 
 /// The beginning of a routed record; `count` times hops and a chunk follow.
 struct RoutedHead: Hashable, Sendable {
-    var route: Route
+    var route: ChunkRoute
     var ticket: Ticket?
     var count: Int
 
@@ -84,7 +84,7 @@ struct RoutedHead: Hashable, Sendable {
     /// More than any head takes.
     static let bytes = 80
 
-    init(route: Route, ticket: Ticket?, count: Int) {
+    init(route: ChunkRoute, ticket: Ticket?, count: Int) {
         self.route = route
         self.ticket = ticket
         self.count = count
@@ -92,11 +92,11 @@ struct RoutedHead: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(MalformedInput) {
         let flags = try reader.readByte()
-        route = Route(tree: flags & Flag.secondTree == 0 ? .first : .second, duty: .none, isRepair: flags & Flag.repair != 0)
+        route = ChunkRoute(tree: flags & Flag.secondTree == 0 ? .first : .second, duty: .none, isRepair: flags & Flag.repair != 0)
         switch flags >> Flag.dutyShift & 3 {
         case 0: break
         case 1:
-            var span = Route.Span(start: try reader.readActor())
+            var span = ChunkRoute.Span(start: try reader.readActor())
             if flags & Flag.spanEnds != 0 { span.end = try reader.readActor() }
             route.duty = .span(span)
         case 2: route.duty = .region(try reader.readUInt64())

@@ -122,8 +122,8 @@ struct PauseTests {
         let refused = refusals(reader, chunks).map(\.id)
         #expect(!refused.isEmpty && refused.count < chunks.count)
         reader.take(try #require(try origin.resume("t")).chunks)
-        try settle(reader, harness)
-        #expect(refusals(reader, chunks.filter { refused.contains($0.id) }).isEmpty)
+        for store in [origin, reader] { try settle(store, harness) }
+        #expect(refusals(reader, try origin.serve([.versions(origin.actor, 2...2)]).chunks).isEmpty)
         harness.clock.nanoseconds += PauseState.patience
         try reader.finishUpkeep()
         #expect(try reader.text("SELECT count(*) FROM t") == ["30"] && reader.waitingVersions == 0)

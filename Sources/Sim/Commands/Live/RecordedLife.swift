@@ -45,7 +45,7 @@ final class RecordedLife {
     var limits: Limits { replay.header.configuration.limits }
     var status: NodeStatus { replay.node.status }
     /// What the node says of itself.
-    var attributes: MemberAttributes { replay.header.configuration.attributes }
+    var attributes: MemberAttributes { replay.node.configuration.attributes }
 
     /// Moves on to the step after `next`.
     func advance() {

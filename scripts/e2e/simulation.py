@@ -12,7 +12,7 @@ KEYS = {
     "bytes_delivered", "checks", "metrics",
 }
 # Scenarios of more nodes are the business of `make test-scale`.
-MOST_NODES = 200
+MOST_NODES = 100
 HEAL = "scenarios/smoke/partition-heal.toml"
 
 

@@ -49,7 +49,7 @@ struct CompressedFormat {
             result += block
         } else {
             result = envelope(Kind.pieces.rawValue)
-            writePieces(of: body, atMost: CompressionLimits.pieceBytes, to: &result)
+            writePieces(of: body, to: &result)
         }
         return result.count < Envelope.overhead + body.count ? result : nil
     }
@@ -98,12 +98,17 @@ struct CompressedFormat {
     // MARK: Pieces
 
     /// Each piece is compressed by itself, so that neither end keeps a window for a session.
-    func writePieces(of bytes: ArraySlice<UInt8>, atMost size: Int = CompressionLimits.sessionPieceBytes, to result: inout [UInt8]) {
+    func writePieces(of bytes: ArraySlice<UInt8>, to result: inout [UInt8]) {
         var rest = bytes
+        var size = CompressionLimits.pieceBytes
         while !rest.isEmpty {
             let piece = rest.prefix(size)
-            rest = rest.dropFirst(piece.count)
             let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil)
+            guard (block?.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {
+                size = CompressionLimits.sentPieceBytes
+                continue
+            }
+            rest = rest.dropFirst(piece.count)
             let header = block.map { $0.count << 1 | 1 } ?? piece.count << 1
             for place in 0..<Self.pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
             if let block { result += block } else { result += piece }

@@ -2,7 +2,7 @@
 enum CompressionLimits {
     /// Bytes that are compressed together. Less than the 128 KiB of a block of zstd, which newer releases cut in two when it is full.
     static let pieceBytes = 127 << 10
-    /// Bytes that a piece takes on the wire. The node gets nothing of it before all has come, and gives up on a session that brings nothing.
+    /// Bytes of a piece on the wire. The node gets nothing of it before all has come, and gives up on a session that brings nothing.
     static let sentPieceBytes = 48 << 10
     /// Bytes of a message or a write below which there is nothing to gain.
     static let leastBytes = 48

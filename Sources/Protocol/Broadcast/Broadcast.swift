@@ -292,7 +292,6 @@ public struct Broadcast: ~Copyable {
     // MARK: Pushing without routes
 
     private mutating func push(_ payloads: [Payload], from sender: Address? = nil, members: MemberTable, into outputs: inout [Output]) {
-        // A node that has left is not among the members any more.
         guard !payloads.isEmpty, let own = members.memberIndex(of: actor) else { return }
         var rest = payloads[...]
         // Nearly always all are of one origin.

@@ -8,6 +8,8 @@ public struct AdminClient: Sendable {
     public let path: String
     /// How long one command may take.
     public var timeout: Duration = .seconds(60)
+    /// The dialect in which the answers are wanted; nil: the agent's own. An agent that cannot be asked for one answers as it does.
+    public var dialect: Dialect?
 
     public init(path: String) { self.path = path }
 
@@ -37,25 +39,41 @@ public struct AdminClient: Sendable {
         _ command: AdminCommand, log: @escaping @Sendable (_ level: String, _ message: String) -> Void = { _, _ in }
     ) async throws(Failure) -> [JSONValue] {
         do {
-            return try await converse { [timeout] connection in
-                let deadline = Instant.now + timeout
-                try connection.ask(command)
-                var documents: [JSONValue] = []
-                while let frame = try connection.receive(until: deadline) {
-                    switch try AdminResponse(json: frame) {
-                    case .success: return documents
-                    case .failure(let message): throw Failure.refused(message)
-                    case .json(let document): documents.append(document)
-                    case .log(let level, let message): log(level, message)
+            if let dialect {
+                let documents = try await converse { [timeout] connection -> [JSONValue]? in
+                    do {
+                        _ = try Self.exchange(.speak(dialect), over: connection, within: timeout) { _, _ in }
+                    } catch Failure.refused {
+                        return nil
                     }
+                    return try Self.exchange(command, over: connection, within: timeout, log: log)
                 }
-                throw Failure.broken("the connection was closed before the answer was complete")
+                if let documents { return documents }
             }
+            // On a new connection: Corrosion closes one on which it was asked what it does not know.
+            return try await converse { [timeout] in try Self.exchange(command, over: $0, within: timeout, log: log) }
         } catch let failure as Failure {
             throw failure
         } catch {
             throw .broken("\(error)")
         }
+    }
+
+    private static func exchange(
+        _ command: AdminCommand, over connection: AdminConnection, within timeout: Duration, log: (String, String) -> Void
+    ) throws -> [JSONValue] {
+        let deadline = Instant.now + timeout
+        try connection.ask(command)
+        var documents: [JSONValue] = []
+        while let frame = try connection.receive(until: deadline) {
+            switch try AdminResponse(json: frame) {
+            case .success: return documents
+            case .failure(let message): throw Failure.refused(message)
+            case .json(let document): documents.append(document)
+            case .log(let level, let message): log(level, message)
+            }
+        }
+        throw Failure.broken("the connection was closed before the answer was complete")
     }
 
     /// True when somebody accepts connections on the socket, whatever they would answer.

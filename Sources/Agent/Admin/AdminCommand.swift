@@ -1,12 +1,21 @@
 import PatinaJSON
+import PatinaProtocol
 
 /// What may be asked over the admin socket, in the external tagging of serde that Corrosion's command line speaks.
 public enum AdminCommand: Hashable, Sendable {
     case ping
+    /// Answer in this dialect from here on, on this connection.
+    case speak(Dialect)
     /// Read the schema files again and apply them; also what loses data, if that is allowed here or by the configuration.
     case reload(allowDestructive: Bool)
     case members
     case membershipStates
+    /// Every member that the node remembers, itself and those that are gone included, one document each: `id`, `name` and `region` (null
+    /// where unknown), `address`, `state` (`alive`, `suspect`, `down`, `left`), `since` (milliseconds since 1970: when this node saw it
+    /// come into that state; null where unknown), `rtt_ms` (null before it is measured) and `self`.
+    case allMembers
+    /// Belong to this cluster from now on, also after a restart.
+    case setClusterID(UInt16)
     case rejoin
     /// Close the connections to all other nodes.
     case reconnect
@@ -16,6 +25,20 @@ public enum AdminCommand: Hashable, Sendable {
     case syncState
     /// Whether the node and its database agree about the versions that are here.
     case checkBookkeeping
+    /// Have the node take over what its database says of the versions that are here, and ask for those that are not.
+    case reconcileGaps
+    /// Apply a version of which all chunks are here. It is applied as a whole, whatever `chunkSize` says.
+    case processBufferedChanges(actor: ActorID, version: UInt64, chunkSize: UInt64)
+    /// What is here of one version.
+    case actorVersion(actor: ActorID, version: UInt64)
+    /// The queries that are followed.
+    case subscriptions
+    /// One of them, by its hash or else by its id, which is a UUID as an actor's is.
+    case subscription(hash: String?, id: ActorID?)
+    /// The peers of this node in the trees of broadcast.
+    case treeStatistics
+    /// Read `gossip.compression.dict_dir` again.
+    case reloadDictionaries
     /// The whole database, without its identity; the answer is described at `AdminSnapshots`.
     case snapshot
     case service(ServiceOrder)
@@ -27,12 +50,6 @@ public enum AdminCommand: Hashable, Sendable {
     public struct Malformed: Error, Hashable, Sendable, CustomStringConvertible {
         public let description: String
     }
-
-    /// Corrosion's commands that are known and not carried out here.
-    private static let unsupported = [
-        "ReloadDicts", "Sync.ReconcileGaps", "Sync.ProcessBufferedChanges", "Cluster.SetId", "Actor.Version",
-        "Subs.List", "Subs.Info", "Plumtree.Stats",
-    ]
 
     public init(json: [UInt8]) throws(Malformed) {
         let value: JSONValue
@@ -58,6 +75,9 @@ public enum AdminCommand: Hashable, Sendable {
         }
         switch (path.joined(separator: "."), content) {
         case ("Ping", .null): self = .ping
+        case ("Dialect.patina", .null): self = .speak(.patina)
+        case ("Dialect.corrosion", .null): self = .speak(.corrosion)
+        case ("ReloadDicts", .null): self = .reloadDictionaries
         case ("Reload", .null): self = .reload(allowDestructive: false)
         case ("Reload", .object(let members)):
             guard members.count == 1, members[0].key == "allow_destructive", case .boolean(let isAllowed) = members[0].value else {
@@ -66,12 +86,31 @@ public enum AdminCommand: Hashable, Sendable {
             self = .reload(allowDestructive: isAllowed)
         case ("Cluster.Members", .null): self = .members
         case ("Cluster.MembershipStates", .null): self = .membershipStates
+        case ("Cluster.AllMembers", .null): self = .allMembers
+        case ("Cluster.SetId", let number):
+            guard let cluster = number.integer.flatMap(UInt16.init(exactly:)) else {
+                throw Malformed(description: "Cluster SetId needs a number from 0 to 65535, as in {\"Cluster\":{\"SetId\":3}}")
+            }
+            self = .setClusterID(cluster)
         case ("Cluster.Rejoin", .null): self = .rejoin
         case ("Cluster.Reconnect", .null): self = .reconnect
         case ("Cluster.Audit", .null): self = .audit(begin: true)
         case ("Cluster.AuditStatus", .null): self = .audit(begin: false)
         case ("Sync.Generate", .null): self = .syncState
         case ("Sync.CheckBookieConsistency", .null): self = .checkBookkeeping
+        case ("Sync.ReconcileGaps", .null): self = .reconcileGaps
+        case ("Sync.ProcessBufferedChanges", let content):
+            let arguments = try AdminArguments(["actor_id", "version", "chunk_size"], in: content, of: "Sync ProcessBufferedChanges")
+            self = try .processBufferedChanges(
+                actor: arguments.actor("actor_id"), version: arguments.count("version"), chunkSize: arguments.count("chunk_size"))
+        case ("Actor.Version", let content):
+            let arguments = try AdminArguments(["actor_id", "version"], in: content, of: "Actor Version")
+            self = try .actorVersion(actor: arguments.actor("actor_id"), version: arguments.count("version"))
+        case ("Subs.List", .null): self = .subscriptions
+        case ("Subs.Info", let content):
+            let arguments = try AdminArguments(["hash", "id"], in: content, of: "Subs Info")
+            self = try .subscription(hash: arguments.optionalText("hash"), id: arguments.optionalActor("id"))
+        case ("Plumtree.Stats", .null): self = .treeStatistics
         case ("Snapshot", .null): self = .snapshot
         case (let name, let content) where name.hasPrefix("Service."):
             guard let order = ServiceOrder(tag: String(name.dropFirst(8)), content) else {
@@ -85,12 +124,10 @@ public enum AdminCommand: Hashable, Sendable {
             self = .table(order)
         case ("Log.Reset", .null): self = .resetLogFilter
         case ("Log.Set", let arguments):
-            guard let filter = arguments["filter"]?.string else {
+            guard let filter = (try? AdminArguments(["filter"], in: arguments, of: "Log Set").optionalText("filter")) ?? nil else {
                 throw Malformed(description: "Log Set needs a filter, as in {\"Log\":{\"Set\":{\"filter\":\"debug\"}}}")
             }
             self = .setLogFilter(filter)
-        case (let name, _) where Self.unsupported.contains(name):
-            throw Malformed(description: "the command \(name.replacing(".", with: " ")) is not supported in this version")
         case (let name, _):
             let shown = name.isEmpty ? "the frame" : "\"\(name.replacing(".", with: " ").prefix(100))\""
             throw Malformed(description: "\(shown) is no known command")
@@ -103,9 +140,25 @@ public enum AdminCommand: Hashable, Sendable {
     }
 
     public var json: [UInt8] {
+        func order(_ group: String, _ tag: String, _ content: JSONValue) -> JSONValue { .members((group, .members((tag, content)))) }
+        func text(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
         let value: JSONValue =
             switch self {
             case .ping: .string("Ping")
+            case .speak(let dialect): .members(("Dialect", .string(dialect.rawValue)))
+            case .allMembers: .members(("Cluster", .string("AllMembers")))
+            case .setClusterID(let cluster): order("Cluster", "SetId", .integer(Int64(cluster)))
+            case .reconcileGaps: .members(("Sync", .string("ReconcileGaps")))
+            case .processBufferedChanges(let actor, let version, let size):
+                order(
+                    "Sync", "ProcessBufferedChanges",
+                    .members(("actor_id", .string(actor.description)), ("version", .unsigned(version)), ("chunk_size", .unsigned(size))))
+            case .actorVersion(let actor, let version):
+                order("Actor", "Version", .members(("actor_id", .string(actor.description)), ("version", .unsigned(version))))
+            case .subscriptions: .members(("Subs", .string("List")))
+            case .subscription(let hash, let id): order("Subs", "Info", .members(("hash", text(hash)), ("id", text(id?.description))))
+            case .treeStatistics: .members(("Plumtree", .string("Stats")))
+            case .reloadDictionaries: .string("ReloadDicts")
             case .reload(false): .string("Reload")
             case .reload(true): .members(("Reload", .members(("allow_destructive", .boolean(true)))))
             case .members: .members(("Cluster", .string("Members")))

@@ -34,6 +34,9 @@ struct AdminService: Sendable {
         switch command {
         case .ping:
             return [.success]
+        case .speak, .allMembers, .setClusterID, .reconcileGaps, .processBufferedChanges, .actorVersion, .subscriptions, .subscription,
+            .treeStatistics, .reloadDictionaries:
+            return [.failure("the command is not supported in this version")]
         case .reload(let allowDestructive):
             defer { configuration?.finish() }
             let notes = await configuration?.apply() ?? []

@@ -22,6 +22,7 @@ final class Subscription {
     var savedChange: UInt64 = 0
     /// How long the query took when it ran first.
     var time = Duration.zero
+    var cost = RecentCost()
     /// Who listens, in the order in which they came.
     var clients: [SubscriptionClient] = []
     /// When the last client went; nil while there is one, also one that waits for its first rows.

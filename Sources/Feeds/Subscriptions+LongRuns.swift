@@ -12,6 +12,7 @@ extension Subscriptions {
         guard longRuns != nil else { return try body(Evaluator.Bound(steps: limits.work, isOver: nil, bytes: bytes)) }
         let (began, allowed) = (clock.start(), patience ?? limits.patience)
         defer {
+            subscription.cost.add(clock.work(since: began), now: began.wall)
             if clock.hasWorked(longerThan: limits.patience * Self.overrun, since: began) {
                 // Once may be the machine's doing.
                 if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
@@ -46,6 +47,7 @@ extension Subscriptions {
         // Nobody wants it any more.
         guard let subscription else { return }
         subscription.longRun = .none
+        subscription.cost.add(took, now: now())
         switch result.outcome {
         case .found(let rows, let share):
             subscription.longRun = .arrived(rows, share, took: took)

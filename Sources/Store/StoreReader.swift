@@ -18,6 +18,9 @@ public struct ReaderSource: Sendable {
     /// Takes note of what a node has found out about missing versions. Queries for gaps see it.
     public func note(_ absent: AbsentVersions) { notes.note(absent) }
 
+    /// Lets queries see what a node notes of its members, from now on.
+    package func show(_ members: MemberNotes) { notes.members = members }
+
     /// Makes an empty file for what is taken out of the database, unless there is one: for nobody who may not read the database itself.
     public func makeFile(_ path: String) {
         if case .file(let database) = location { DatabaseFiles.make(path, like: database) }

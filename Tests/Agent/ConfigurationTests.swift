@@ -1,5 +1,6 @@
 import PatinaIO
 import PatinaProtocol
+import PatinaRuntime
 import PatinaStore
 import TestSupport
 import Testing
@@ -120,7 +121,8 @@ struct ConfigurationTests {
     func networks() throws {
         func network(_ lines: String) throws -> UInt16 {
             let text = "[db]\npath = \"x\"\n[api]\nbind_addr = \"127.0.0.1:1\"\n[gossip]\nbind_addr = \"127.0.0.1:2\"\nplaintext = true\n"
-            return try parse(text + lines).gossip.network
+            let gossip = try parse(text + lines).gossip
+            return RuntimeConfiguration.network(cluster: gossip.cluster, member: gossip.member)
         }
         let keys = ["", "member_id = 0", "member_id = 1", "member_id = 254"]
         let networks = try (0...3).flatMap { cluster in try keys.map { try network("cluster_id = \(cluster)\n\($0)") } }

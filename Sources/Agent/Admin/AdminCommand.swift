@@ -12,7 +12,8 @@ public enum AdminCommand: Hashable, Sendable {
     case membershipStates
     /// Every member that the node remembers, itself and those that are gone included, one document each: `id`, `name` and `region` (null
     /// where unknown), `address`, `state` (`alive`, `suspect`, `down`, `left`), `since` (milliseconds since 1970: when this node saw it
-    /// come into that state; null where unknown), `rtt_ms` (null before it is measured) and `self`.
+    /// come into that state; null where unknown), `rtt_ms` (null before it is measured) and `self`. One that the last run knew and this
+    /// one has not heard of is `down`, without name and time.
     case allMembers
     /// Belong to this cluster from now on, also after a restart.
     case setClusterID(UInt16)
@@ -25,7 +26,7 @@ public enum AdminCommand: Hashable, Sendable {
     case syncState
     /// Whether the node and its database agree about the versions that are here.
     case checkBookkeeping
-    /// Have the node take over what its database says of the versions that are here, and ask for those that are not.
+    /// Have the node take over what its database says of the versions that are here.
     case reconcileGaps
     /// Apply a version of which all chunks are here. It is applied as a whole, whatever `chunkSize` says.
     case processBufferedChanges(actor: ActorID, version: UInt64, chunkSize: UInt64)

@@ -56,6 +56,9 @@ final class AdminConnection: Sendable {
         }
     }
 
+    /// The beginning of a frame has come, and not its end.
+    var isWithinFrame: Bool { decoder.withLock { $0.pending > 0 } }
+
     /// Waits for the next frame's content; nil when the other end has closed the connection.
     ///
     /// - Parameter deadline: when to give up; nil: never.

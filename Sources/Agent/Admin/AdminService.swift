@@ -16,57 +16,54 @@ struct AdminService: Sendable {
     let schemaPaths: [String]
     /// `db.allow_destructive_schema`
     let allowDestructiveSchema: Bool
+    /// `gossip.cluster_id`, for a backend that cannot be moved to another.
     let cluster: UInt16
     /// `gossip.member_id`: that of every member that this agent knows.
     var member: UInt16?
+    /// The configuration has `[gossip.broadcast.plumtree]`. Corrosion tells of trees only then.
+    var asksForPlumtree = false
     var certificates: CertificateKeeper?
     var configuration: ConfigurationReload?
 
-    func answer(_ frame: [UInt8]) async -> [AdminResponse] {
-        do throws(AdminCommand.Malformed) {
-            return await answer(try AdminCommand(json: frame))
-        } catch {
-            return [.failure(error.description)]
-        }
+    func answer(_ command: AdminCommand, in dialect: Dialect) async -> [AdminResponse] {
+        let frames = await carryOut(command, in: dialect)
+        return dialect == .corrosion ? command.corrosionOpening + frames.map(\.withSortedKeys) : frames
     }
 
-    func answer(_ command: AdminCommand) async -> [AdminResponse] {
+    private func carryOut(_ command: AdminCommand, in dialect: Dialect) async -> [AdminResponse] {
         switch command {
-        case .ping:
-            return [.success]
-        case .speak, .allMembers, .setClusterID, .reconcileGaps, .processBufferedChanges, .actorVersion, .subscriptions, .subscription,
-            .treeStatistics, .reloadDictionaries:
-            return [.failure("the command is not supported in this version")]
+        // The connection has taken note of the dialect.
+        case .ping, .speak: return [.success]
         case .reload(let allowDestructive):
             defer { configuration?.finish() }
             let notes = await configuration?.apply() ?? []
-            return await notes + reloadCertificates(reload(allowDestructive: allowDestructive || allowDestructiveSchema))
-        case .members:
-            return await backend.members().filter { $0.state.isPresent }.map { .json(describe($0)) } + [.success]
-        case .membershipStates:
-            return await backend.members().map { .json(describeState($0)) } + [.success]
+            let frames = await notes + reloadCertificates(reload(allowDestructive: allowDestructive || allowDestructiveSchema))
+            return conclude(frames, in: dialect, corrosion: "schema reload finished")
+        case .members: return await members(in: dialect)
+        case .membershipStates: return await membershipStates(in: dialect)
+        case .allMembers: return await allMembers()
+        case .setClusterID(let cluster): return await setCluster(cluster, in: dialect)
         case .rejoin:
             let notes = await configuration?.apply() ?? []
             await backend.rejoin()
-            return notes + [.log(level: "info", message: "joining the cluster again under a new generation"), .success]
+            let frames = notes + [.info("joining the cluster again under a new generation"), .success]
+            return conclude(frames, in: dialect, corrosion: "Rejoined cluster with a renewed identity")
         case .reconnect:
             await backend.closeConnections()
-            return [.log(level: "info", message: "all connections to other nodes are closed; new ones follow"), .success]
+            return [.info("all connections to other nodes are closed; new ones follow"), .success]
         case .audit(let begin):
             if begin { await backend.beginAudit() }
-            guard let status = await backend.status() else { return [.failure("the node is shutting down")] }
+            guard let status = await backend.status() else { return [.shuttingDown] }
             return [.json(describeAudit(status)), .success]
-        case .syncState:
-            guard let status = await backend.status() else { return [.failure("the node is shutting down")] }
-            return [.json(describe(status)), .success]
-        case .checkBookkeeping:
-            guard let status = await backend.status() else { return [.failure("the node is shutting down")] }
-            let isConsistent = await backend.isBookkeepingConsistent()
-            let actors = JSONValue.integer(Int64(status.progress.count))
-            let report = JSONValue.members(
-                ("ok", .boolean(isConsistent)), ("in_memory_actors", actors), ("db_actors", actors), ("value_mismatch_actors", .array([])),
-                ("only_in_memory_actors", .array([])), ("only_in_db_actors", .array([])))
-            return [.json(report), isConsistent ? .success : .failure("the node believes in other versions than its database: restart it")]
+        case .syncState: return await syncState(in: dialect)
+        case .checkBookkeeping: return await checkBookkeeping(in: dialect)
+        case .reconcileGaps: return await reconcileGaps(in: dialect)
+        case .processBufferedChanges(let actor, let version, _): return await mergeBuffered(version, of: actor, in: dialect)
+        case .actorVersion(let actor, let number): return await version(number, of: actor, in: dialect)
+        case .subscriptions: return await subscriptions()
+        case .subscription(let hash, let id): return await subscription(hash: hash, id: id)
+        case .treeStatistics: return await treeStatistics(in: dialect)
+        case .reloadDictionaries: return await reloadDictionaries(in: dialect)
         case .service(let order): return await perform(order)
         case .table(let order): return await order.answer(by: backend)
         case .snapshot:
@@ -74,14 +71,59 @@ struct AdminService: Sendable {
             return [.failure("this agent sends no snapshots")]
         case .setLogFilter(let text):
             do throws(LogFilterError) {
-                log.setFilter(try LogFilter(text))
-                return [.success]
+                // Corrosion takes a filter that names nothing, and logs errors then.
+                let isBlank = dialect == .corrosion && text.allSatisfy { $0 == " " || $0 == "," }
+                log.setFilter(isBlank ? LogFilter(level: .error) : try LogFilter(text))
+                return conclude([.success], in: dialect, corrosion: "reloaded tracing handle")
             } catch {
                 return [.failure(error.description)]
             }
         case .resetLogFilter:
             log.resetFilter()
-            return [.success]
+            return conclude([.success], in: dialect, corrosion: "reloaded tracing handle")
+        }
+    }
+
+    /// Corrosion has one line for a success and none for a failure. What else there is to say goes to the agent's log then.
+    private func conclude(_ frames: [AdminResponse], in dialect: Dialect, corrosion line: String) -> [AdminResponse] {
+        guard dialect == .corrosion else { return frames }
+        let logger = log.logger(label: "patina.admin")
+        for case .log(let level, let message) in frames {
+            if level == "info" { logger.notice("\(message)") } else { logger.warning("\(message)") }
+        }
+        return frames.last == .success ? [.info(line), .success] : frames.suffix(1)
+    }
+
+    /// For what a real node alone can answer.
+    func administering(_ body: (any NodeAdministration) async throws(StoreError) -> [AdminResponse]) async -> [AdminResponse] {
+        guard let node = backend as? any NodeAdministration else { return [.failure("this node cannot be asked that")] }
+        do throws(StoreError) {
+            return try await body(node)
+        } catch {
+            return [error == .closed ? .shuttingDown : .failure(error.description)]
+        }
+    }
+
+    private func reloadDictionaries(in dialect: Dialect) async -> [AdminResponse] {
+        await administering { node in
+            do throws(DictionaryFault) {
+                let count = try await node.reloadDictionaries()
+                let line =
+                    switch dialect {
+                    case .patina: "dictionaries from gossip.compression.dict_dir: \(count)"
+                    case .corrosion: "compression dictionary reload finished (\(count) decoder dicts)"
+                    }
+                return [.info(line), .success]
+            } catch {
+                let words =
+                    switch error {
+                    case .directory(let path, let reason, let code):
+                        "could not read compression dict dir \(path): \(reason) (os error \(code))"
+                    case .file(let name, let directory):
+                        "gossip.compression.dict_file `\(name)` not found in \(directory) or is not a valid zstd dictionary"
+                    }
+                return [.failure(dialect == .corrosion ? words : words + "; the dictionaries stay as they were")]
+            }
         }
     }
 
@@ -132,21 +174,6 @@ struct AdminService: Sendable {
         return "applied \(files) schema file\(files == 1 ? "" : "s"); \(changes)"
     }
 
-    /// The generation stands where Corrosion has the timestamp of its identity: of two, the larger is the newer.
-    private func describe(_ member: Member) -> JSONValue {
-        .members(
-            ("id", .string(member.record.actor.description)),
-            (
-                "state",
-                .members(
-                    ("addr", .string("\(member.record.address)")), ("ts", .unsigned(member.record.generation)),
-                    ("cluster_id", .integer(Int64(cluster))), ("ring", .null), ("last_sync_ts", .null), ("member_id", memberID))
-            ),
-            ("rtts", member.roundTrip.map { .array([.real(Double($0.nanoseconds) / 1e6)]) } ?? .null))
-    }
-
-    private var memberID: JSONValue { member.map { .integer(Int64($0)) } ?? .null }
-
     private func describeAudit(_ status: AgentStatus) -> JSONValue {
         let audit = status.audit
         let open = audit.unresolved.map { finding in
@@ -157,38 +184,42 @@ struct AdminService: Sendable {
         members.insert(JSONValue.Member("table", .string(audit.table)), at: 2)
         return .object(members + [JSONValue.Member("open", .array(open))])
     }
+}
 
-    private func describeState(_ member: Member) -> JSONValue {
-        let state =
-            switch member.state {
-            case .alive: "Alive"
-            case .suspect: "Suspect"
-            case .down, .left: "Down"
-            }
-        return .members(
-            (
-                "id",
-                .members(
-                    ("id", .string(member.record.actor.description)), ("addr", .string("\(member.record.address)")),
-                    ("ts", .unsigned(member.record.generation)), ("cluster_id", .integer(Int64(cluster))), ("member_id", memberID))
-            ),
-            ("incarnation", .unsigned(member.incarnation)), ("state", .string(state)))
+extension AdminCommand {
+    /// What Corrosion says before it does anything. Its callers cut that line off, whether it is there or not.
+    fileprivate var corrosionOpening: [AdminResponse] {
+        switch self {
+        case .reload: [.info("reloading schema from configured paths...")]
+        case .members: [.log(level: "debug", message: "gathering members")]
+        case .membershipStates: [.info("gathering membership state")]
+        case .setClusterID(let cluster): [.info("setting new cluster id: \(cluster)")]
+        case .syncState: [.info("generating sync...")]
+        case .checkBookkeeping: [.info("checking in-memory and DB bookie consistency...")]
+        case .reloadDictionaries: [.info("reloading zstd compression dictionaries from configured dict_dir...")]
+        case .ping, .speak, .allMembers, .rejoin, .reconnect, .audit, .reconcileGaps, .processBufferedChanges, .actorVersion,
+            .subscriptions,
+            .subscription, .treeStatistics, .snapshot, .service, .table, .setLogFilter, .resetLogFilter:
+            []
+        }
     }
+}
 
-    /// Which sequence numbers of a partial version are missing is known to the store alone: their list is empty here.
-    private func describe(_ status: AgentStatus) -> JSONValue {
-        let heads = status.progress.map { JSONValue.Member($0.actor.description, .unsigned($0.head)) }
-        let needs = status.progress.filter { !$0.needs.isEmpty }.map { progress in
-            JSONValue.Member(
-                progress.actor.description,
-                .array(progress.needs.ranges.map { .members(("start", .unsigned($0.lowerBound)), ("end", .unsigned($0.upperBound))) }))
+extension AdminResponse {
+    static let shuttingDown = AdminResponse.failure("the node is shutting down")
+
+    static func info(_ message: String) -> AdminResponse { .log(level: "info", message: message) }
+
+    /// As Corrosion writes its documents.
+    fileprivate var withSortedKeys: AdminResponse {
+        func sorted(_ value: JSONValue) -> JSONValue {
+            switch value {
+            case .array(let elements): .array(elements.map(sorted))
+            case .object(let members): .object(members.map { JSONValue.Member($0.key, sorted($0.value)) }.sorted { $0.key < $1.key })
+            case .null, .boolean, .integer, .unsigned, .real, .string: value
+            }
         }
-        let partials = status.progress.filter { !$0.partials.isEmpty }.map { progress in
-            JSONValue.Member(progress.actor.description, .object(progress.partials.map { .init("\($0)", .array([])) }))
-        }
-        return .members(
-            ("actor_id", .string(status.actor.description)), ("heads", .object(heads)), ("need", .object(needs)),
-            ("partial_need", .object(partials)), ("last_cleared_ts", .null),
-            (AgentMeasure.waitingForSchema.name, AgentMeasure.waitingForSchema.value(status)))
+        guard case .json(let document) = self else { return self }
+        return .json(sorted(document))
     }
 }

@@ -44,19 +44,19 @@ public final class AdminSocket: Sendable {
     init(
         path: String, backend: any AgentBackend, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
-        allowDestructiveSchema: Bool = false, cluster: UInt16, member: UInt16? = nil, certificates: CertificateKeeper? = nil,
-        configuration: ConfigurationReload? = nil, logger: Logger
+        allowDestructiveSchema: Bool = false, cluster: UInt16, member: UInt16? = nil, asksForPlumtree: Bool = false,
+        certificates: CertificateKeeper? = nil, configuration: ConfigurationReload? = nil, logger: Logger
     ) {
         self.path = path
         snapshots = databasePath.map { AdminSnapshots(database: $0) }
         self.logger = logger
         service = AdminService(
             backend: backend, registry: registry, log: log, schemaPaths: schemaPaths, allowDestructiveSchema: allowDestructiveSchema,
-            cluster: cluster, member: member, certificates: certificates, configuration: configuration)
+            cluster: cluster, member: member, asksForPlumtree: asksForPlumtree, certificates: certificates, configuration: configuration)
     }
 
     /// Does what a command asks for, for the agent itself.
-    func perform(_ command: AdminCommand) async -> [AdminResponse] { await service.answer(command) }
+    func perform(_ command: AdminCommand) async -> [AdminResponse] { await service.answer(command, in: .patina) }
 
     /// Accepts commands from here on until `stop()`. To be called once.
     ///
@@ -175,20 +175,34 @@ public final class AdminSocket: Sendable {
         }
     }
 
+    /// In the dialect of this process, until the client asks for another.
     private func answerAll(_ connection: AdminConnection) throws {
+        var dialect = Dialect.current
+        func refuse(_ reason: String) throws { try connection.send(AdminResponse.failure(reason).json()) }
         do {
             while let frame = try connection.receive() {
-                if let snapshots, (try? AdminCommand(json: frame)) == .snapshot {
+                let command: AdminCommand
+                do throws(AdminCommand.Malformed) {
+                    command = try AdminCommand(json: frame)
+                } catch {
+                    // Corrosion ends the connection.
+                    guard dialect == .patina else { return try refuse(SerdeComplaint.of(frame) ?? error.description) }
+                    try refuse(error.description)
+                    continue
+                }
+                if case .speak(let wanted) = command { dialect = wanted }
+                if let snapshots, command == .snapshot {
                     let last = try snapshots.answer { try connection.send($0) }
                     try connection.send(last.json())
                     continue
                 }
-                for response in waitFor({ [service] in await service.answer(frame) }) {
+                for response in waitFor({ [service, dialect] in await service.answer(command, in: dialect) }) {
                     try connection.send(response.json(timestamp: timestampNow()))
                 }
             }
+            if dialect == .corrosion, connection.isWithinFrame { try refuse("bytes remaining on stream") }
         } catch let error as AdminFrame.TooLong {
-            try connection.send(AdminResponse.failure(error.description).json())
+            try refuse(dialect == .corrosion ? "frame size too big" : error.description)
         }
     }
 

@@ -131,10 +131,6 @@ public struct AgentConfiguration: Sendable {
             self.security = security
         }
 
-        /// What agents that talk with each other have in common: both numbers in one. Members of one cluster with different numbers never
-        /// share it, nor do different clusters while all numbers are below 255.
-        var network: UInt16 { cluster ^ (member.map { $0 &+ 1 } ?? 0).byteSwapped }
-
         /// The name by which rows, and other nodes, speak of this host.
         var knownName: String { hostName ?? Environment.hostName ?? "localhost" }
         /// All names that this host gives itself: the system's with its domain and without, and those of loopback.

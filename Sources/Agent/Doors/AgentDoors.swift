@@ -49,7 +49,8 @@ struct AgentDoors: Sendable {
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,
             schemaPaths: configuration.database.schemaPaths, allowDestructiveSchema: configuration.database.allowDestructiveSchema,
-            cluster: configuration.gossip.cluster, member: configuration.gossip.member, certificates: certificates,
+            cluster: configuration.gossip.cluster, member: configuration.gossip.member,
+            asksForPlumtree: configuration.given[["gossip", "broadcast", "plumtree"]] != nil, certificates: certificates,
             configuration: reload, logger: log.logger(label: "patina.admin"))
         try socket.start()
         let loop: EventLoop

@@ -37,7 +37,9 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.compression = configuration.gossip.compression
     runtime.advertised = configuration.gossip.external
     runtime.bootstrap = configuration.gossip.bootstrap
-    runtime.cluster = configuration.gossip.network
+    runtime.cluster = configuration.gossip.cluster
+    runtime.member = configuration.gossip.member
+    runtime.hasCorrosionForms = Dialect.current == .corrosion
     runtime.attributes = MemberAttributes(host: configuration.gossip.hostName ?? Environment.hostName, region: configuration.gossip.region)
     runtime.recording = configuration.recording.map(RecordingConfiguration.init)
     if let file = configuration.protocolSettingsFile { try runtime.apply(ProtocolSettings(file: file)) }

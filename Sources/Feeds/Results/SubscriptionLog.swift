@@ -261,6 +261,15 @@ final class SubscriptionLog {
         return try statement.step() && statement.value(0) != .null ? UInt64(bitPattern: statement.integer(0)) : nil
     }
 
+    /// The last change that was made, whether it is still there or in the saved result alone; 0 before the first.
+    func lastChange(of number: Int64) throws(StoreError) -> UInt64 {
+        let statement = try connection.statement(
+            "SELECT max(last_change, coalesce((SELECT max(last) FROM changes WHERE number = ?1), 0)) FROM queries WHERE number = ?1")
+        try statement.bind(1, number)
+        defer { statement.reset() }
+        return try statement.step() ? UInt64(bitPattern: statement.integer(0)) : 0
+    }
+
     /// Forgets the batches that end before a change.
     func forget(_ number: Int64, before id: UInt64) throws(StoreError) {
         let statement = try connection.statement("DELETE FROM changes WHERE number = ?1 AND last < ?2")

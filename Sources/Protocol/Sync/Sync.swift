@@ -93,7 +93,7 @@ public struct Sync: ~Copyable {
     var isNewcomer: Bool
     /// Peers that had nothing at some moment since the start that this node had not, or will not have once `landing` is over.
     var levelPeers: [ActorID] = []
-    private var nextNumber: UInt64 = 0
+    var nextNumber: UInt64 = 0
     private var round: Round
     /// Peers that are left alone for a while: they were full, or a session with them broke.
     private var restUntil: [(peer: ActorID, until: Instant)] = []

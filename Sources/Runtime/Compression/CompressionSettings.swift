@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 
 /// `[gossip.compression]`
@@ -17,30 +18,44 @@ package struct CompressionSettings: Hashable, Sendable {
 struct DictionaryFiles: Sendable {
     var chosen: [UInt8]?
     var others: [[UInt8]] = []
+
+    var count: Int { others.count + (chosen == nil ? 0 : 1) }
 }
 
 extension DictionaryFiles {
     /// Reads them. A node does well without any, so what is wrong is told to `warn`, a sentence each, and ends nothing.
     init(_ settings: CompressionSettings, warn: (String) -> Void) {
-        self.init()
-        guard let directory = settings.directory else {
-            if settings.file != nil { warn("gossip.compression.dict_file is not used: there is no dict_dir to find it in") }
-            return
+        if settings.directory == nil, settings.file != nil {
+            warn("gossip.compression.dict_file is not used: there is no dict_dir to find it in")
         }
+        let (files, faults) = Self.read(settings)
+        for fault in faults {
+            switch fault {
+            case .directory(let directory, let reason, _): warn("gossip.compression.dict_dir is not used: \(directory): \(reason)")
+            case .file(let file, let directory):
+                warn(
+                    "gossip.compression.dict_file is not used: \(directory) has no dictionary of zstd named \(file) that can be read "
+                        + "and has at most \(CompressionLimits.dictionaryBytes >> 10) KiB")
+            }
+        }
+        self = files
+    }
+
+    /// Those that can be read, and what is wrong. Blocks.
+    static func read(_ settings: CompressionSettings) -> (files: DictionaryFiles, faults: [DictionaryFault]) {
+        var (files, faults) = (DictionaryFiles(), [DictionaryFault]())
+        guard let directory = settings.directory else { return (files, faults) }
         var names: [String] = []
         do throws(SystemError) { names = try Files.list(directory).sorted() } catch {
-            warn("gossip.compression.dict_dir is not used: \(error)")
+            faults.append(.directory(directory, reason: error.reason, code: error.code))
         }
-        for name in names where name == settings.file || others.count < CompressionLimits.givenDictionaries - 1 {
+        for name in names where name == settings.file || files.others.count < CompressionLimits.givenDictionaries - 1 {
             guard let bytes = try? Files.read("\(directory)/\(name)", limit: CompressionLimits.dictionaryBytes),
                 CompressionDictionary(bytes) != nil
             else { continue }
-            if name == settings.file { chosen = bytes } else { others.append(bytes) }
+            if name == settings.file { files.chosen = bytes } else { files.others.append(bytes) }
         }
-        if let file = settings.file, chosen == nil {
-            warn(
-                "gossip.compression.dict_file is not used: \(directory) has no dictionary of zstd named \(file) that can be read "
-                    + "and has at most \(CompressionLimits.dictionaryBytes >> 10) KiB")
-        }
+        if let file = settings.file, files.chosen == nil { faults.append(.file(file, directory: directory)) }
+        return (files, faults)
     }
 }

@@ -18,15 +18,19 @@ struct DictionaryShelf {
     /// lesser one: else each group of compressing nodes among them would have its own.
     private(set) var best: Named?
     /// The one that the operator chose to write with.
-    let chosen: Named?
-    private let given: [CompressionDictionary]
+    private(set) var chosen: Named?
+    private var given: [CompressionDictionary] = []
     private var learned: [Learned] = []
     private var wanted: [(name: DictionaryName, until: Instant)] = []
 
-    init(_ files: DictionaryFiles) {
+    init(_ files: DictionaryFiles) { replace(files) }
+
+    /// Puts these in place of the operator's. A peer that writes with one that is gone is told so, and offers it.
+    mutating func replace(_ files: DictionaryFiles) {
         let chosen = files.chosen.flatMap(CompressionDictionary.init)
         self.chosen = chosen.map { Named(name: DictionaryName(fingerprint: $0.fingerprint, epoch: 0), dictionary: $0) }
         given = (chosen.map { [$0] } ?? []) + files.others.compactMap(CompressionDictionary.init)
+        if let name = best?.name, !learned.contains(where: { $0.dictionary.fingerprint == name.fingerprint }) { best = nil }
     }
 
     /// The one to write with.

@@ -18,7 +18,7 @@ protocol CompressionOutlet: AnyObject {
 ///
 /// What membership says is never compressed: by it a node learns that a peer has come back as a build that does not read this.
 final class PeerCompression {
-    let format: CompressedFormat
+    private(set) var format: CompressedFormat
     let isEnabled: Bool
     unowned let outlet: any CompressionOutlet
     /// Empty unless this node compresses.
@@ -60,6 +60,15 @@ final class PeerCompression {
     }
 
     func show(_ changes: MemberChanges) { if isEnabled { peers.show(changes) } }
+
+    /// The operator's dictionaries are others.
+    func replace(_ files: DictionaryFiles) { shelf.replace(files) }
+
+    /// For a node that takes the place of the former one, and has none of its sessions.
+    func renew(cluster: UInt16) {
+        format = CompressedFormat(cluster: cluster, level: level)
+        sessions = CompressedSessions()
+    }
 
     // MARK: Out
 

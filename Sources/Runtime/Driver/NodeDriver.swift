@@ -48,12 +48,19 @@ final class NodeDriver: @unchecked Sendable {
     let left = OneShot<Void>()
     /// Where others reach this node; nil before the start. For any thread.
     let address = Mutex<Address?>(nil)
+    /// The one that the node is in. For any thread.
+    let cluster = Mutex<UInt16>(0)
     let configuration: RuntimeConfiguration
-    private let logger: Logger
+    let logger: Logger
     /// Nil before `start` and after `stop`: what happens then is nobody's business.
     var running: Running?
     /// Nil when `running` is.
     var watch: NodeWatch?
+    var history: MemberHistory?
+    /// The node says goodbye, and another is about to take its place: nobody here is to take that for the end.
+    var isRenewing = false
+    /// Nodes that were here before the present one.
+    private var formerNodes = 0
     /// Messages and sessions pass through it, in both directions. Nil when `running` is.
     private(set) var compression: PeerCompression?
     private var bootstrap: BootstrapLoop?
@@ -81,7 +88,7 @@ final class NodeDriver: @unchecked Sendable {
 
     // MARK: Life
 
-    func start(_ start: Start) {
+    func start(_ start: Start, in cluster: UInt16) {
         loop.preconditionCurrent()
         precondition(running == nil, "a driver starts once")
         expectsOthers = start.members.contains { $0.actor != start.node.actor } || !configuration.bootstrap.isEmpty
@@ -93,6 +100,10 @@ final class NodeDriver: @unchecked Sendable {
         watch?.keptFiles = start.keptFiles
         watch?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
+        self.cluster.withLock { $0 = cluster }
+        let notes = MemberNotes(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
+        history = MemberHistory(notes: notes, wallClock: configuration.store.wallClock)
+        start.readers.source.show(notes)
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
@@ -127,6 +138,14 @@ final class NodeDriver: @unchecked Sendable {
         timers.removeAll()
         backlog.removeAll()
         waits.endAll()
+    }
+
+    /// Another node has taken the place of the one that set the timers and was asked for confirmations.
+    func forgetNode(missing: [ActorID]) {
+        formerNodes += 1
+        timers.removeAll()
+        waits.endConfirmations(missing: missing)
+        if let ledger = running?.node.ledger { waits.look(at: ledger) }
     }
 
     // MARK: Events in
@@ -195,8 +214,9 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     private func stored(
-        _ token: StoreToken, _ result: StoreResult, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
+        _ token: StoreToken, _ result: StoreResult, for node: Int, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
     ) {
+        guard node == formerNodes else { return storedForFormerNode() }
         let now = Instant.now
         notePause(now: now)
         if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
@@ -282,29 +302,35 @@ final class NodeDriver: @unchecked Sendable {
             compression?.forget(session)
             running?.transport.resetSession(session)
         case .store(let operation, let token): store(operation, token)
-        case .showMembers(let changes):
-            compression?.show(changes)
-            running?.members.show(changes)
+        case .showMembers(let changes): if !isRenewing { show(changes) }
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
-        case .notify(let notice): tell(notice, now: now)
+        case .notify(let notice): if !isRenewing { tell(notice, now: now) }
         case .measure(let measurement):
             if case .probed(let member, _) = measurement { watch?.presence.answered(member, at: now) }
             watch?.counters.add(measurement)
+            history?.hear(measurement)
         }
     }
 
+    func show(_ changes: MemberChanges) {
+        compression?.show(changes)
+        history?.show(changes) { running?.node.member($0) }
+        running?.members.show(changes)
+    }
+
     private func store(_ operation: StoreOperation, _ token: StoreToken) {
-        let wallClock = configuration.store.wallClock
+        let (wallClock, node) = (configuration.store.wallClock, formerNodes)
         switch operation {
         case .apply(let chunks, _):
             running?.writer.perform(operation) { [self] result in
                 let lags = LagWindow.lags(of: chunks, in: result, wall: wallClock())
-                loop.execute { self.stored(token, result, lags: lags) }
+                loop.execute { self.stored(token, result, for: node, lags: lags) }
             }
         case .saveMembers:
-            running?.writer.perform(operation) { [self] result in loop.execute { self.stored(token, result) } }
+            running?.writer.perform(operation) { [self] result in loop.execute { self.stored(token, result, for: node) } }
         case .read(let request):
-            let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, isWrite: false) } }
+            let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, for: node, isWrite: false) }
+            }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
             running?.readers.read(request, completion: answer)
         }

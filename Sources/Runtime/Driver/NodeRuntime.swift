@@ -37,7 +37,7 @@ public final class NodeRuntime: AgentBackend {
     private let transport: any Transport
     let writer: WriterThread
     private let readers: ReaderPool
-    private let subscriptions: SubscriptionThread
+    let subscriptions: SubscriptionThread
     /// Nil for a database that has no log.
     private let checkpoints: CheckpointThread?
     /// Nil when nothing is recorded.
@@ -114,6 +114,7 @@ public final class NodeRuntime: AgentBackend {
         do {
             let loop = try configuration.loop ?? EventLoop.start(named: "patina-node")
             if configuration.loop == nil { ownLoop = loop }
+            let cluster = try await opened.writer.cluster(configured: configuration.cluster, logger: logger)
             let schema = configuration.schema
             let allowDestructive = configuration.allowDestructiveSchema
             var applied = SchemaReport()
@@ -129,12 +130,12 @@ public final class NodeRuntime: AgentBackend {
                 isCertified: { transport.identity?.names($0) == true }, logger: logger)
             let resolver = BootstrapResolver(entries: entries, own: address, isIPv4Only: transport.localAddress.ipv4 != nil)
             let start = NodeDriver.Start(
-                node: configuration.node(opened, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
+                node: configuration.node(opened, in: cluster, address: address, bootstrap: resolver.literal), ledger: opened.ledger,
                 members: opened.members, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
                 recorder: recorder, absentVersions: opened.absentVersions, keptFiles: opened.keptFiles, storeProblems: opened.problems,
                 dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") })
             try await loop.submit { [adoption = applied.adoption] in
-                driver.start(start)
+                driver.start(start, in: cluster)
                 if let adoption { driver.adopted(adoption) }
             }
             subscriptions.start(opened.readers, path: configuration.subscriptionsFile, limits: configuration.subscriptions, logger: logger)
@@ -390,17 +391,17 @@ extension WriterThread.Opened {
 
 extension RuntimeConfiguration {
     /// The file of the log of subscriptions.
-    fileprivate var subscriptionsFile: String? {
+    var subscriptionsFile: String? {
         guard case .file(let path) = location else { return nil }
         guard let subscriptionsPath else { return path + "-subscriptions" }
         try? Files.makeDirectory(subscriptionsPath)
         return subscriptionsPath + "/subscriptions.db"
     }
 
-    fileprivate func node(_ opened: WriterThread.Opened, address: Address, bootstrap: [Address]) -> NodeConfiguration {
+    fileprivate func node(_ opened: WriterThread.Opened, in cluster: UInt16, address: Address, bootstrap: [Address]) -> NodeConfiguration {
         var system = SystemRandomNumberGenerator()
         var configuration = NodeConfiguration(
-            actor: opened.actor, address: address, generation: opened.generation, cluster: cluster, bootstrap: bootstrap,
+            actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
         configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: [.pauses, .compression])
         return configuration

@@ -34,8 +34,12 @@ public struct RuntimeConfiguration: Sendable {
     /// Whether an entry of `bootstrap` can be understood. Nobody is asked for its name.
     public static func check(bootstrap entry: String) throws(RuntimeError) { _ = try BootstrapEntry(entry) }
 
-    /// Nodes of different clusters ignore each other.
+    /// Nodes of different clusters ignore each other. One that an operator has set since this was changed comes first.
     public var cluster: UInt16 = 0
+    /// Those of one cluster with different ones, or with one and without, ignore each other as well.
+    package var member: UInt16?
+    /// `__corro_members` has its times in the forms of Corrosion.
+    package var hasCorrosionForms = false
     /// What other nodes are told of this one beside its address.
     public var attributes = MemberAttributes()
     public var membership = MembershipConfiguration()
@@ -62,4 +66,10 @@ public struct RuntimeConfiguration: Sendable {
         self.location = location
         self.quic = quic
     }
+
+    /// What nodes that talk with each other have in common: both numbers in one. Members of one cluster with different numbers never
+    /// share it, nor do different clusters while all numbers are below 255.
+    package static func network(cluster: UInt16, member: UInt16?) -> UInt16 { cluster ^ (member.map { $0 &+ 1 } ?? 0).byteSwapped }
+
+    func network(of cluster: UInt16) -> UInt16 { Self.network(cluster: cluster, member: member) }
 }

@@ -56,8 +56,13 @@ struct VersionWaits {
     mutating func endAll() {
         for arrival in arrivals { arrival.told.complete(false) }
         arrivals = []
+        endConfirmations(missing: [])
+    }
+
+    /// The node that was asked for them is gone.
+    mutating func endConfirmations(missing: [ActorID]) {
         // unordered: each is told the same.
-        for (_, told) in confirmations { told.complete(ConfirmedVersion(version: 0, holders: [], missing: [])) }
+        for (_, told) in confirmations { told.complete(ConfirmedVersion(version: 0, holders: [], missing: missing)) }
         confirmations = [:]
     }
 }

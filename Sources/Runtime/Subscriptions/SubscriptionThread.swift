@@ -14,6 +14,7 @@ final class SubscriptionThread: Sendable {
         case resume(Subscriptions.ClientNumber)
         case finish(UInt64, LongRunResult, took: Duration)
         case leave(JobID)
+        case summarize(OneShot<[SubscriptionSummary]?>)
     }
 
     private struct State: Sendable {
@@ -131,6 +132,7 @@ final class SubscriptionThread: Sendable {
                     case .resume(let number): subscriptions.resume(number)
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
+                    case .summarize(let told): told.complete(subscriptions.summaries())
                     }
                 }
                 // Commands that keep coming must not keep commits waiting.
@@ -230,6 +232,7 @@ final class SubscriptionThread: Sendable {
         case .subscribe(_, _, let sink): sink.refuse(.unavailable(reason))
         case .follow(_, _, let sink): sink.refuse(.unavailable(reason))
         case .followChanges(_, _, let sink): sink.refuse(.unavailable(reason))
+        case .summarize(let told): told.complete(nil)
         case .resume, .finish, .leave: break
         }
     }
@@ -249,16 +252,26 @@ final class SubscriptionThread: Sendable {
         submit { .followChanges($0, last, sink) }
     }
 
+    /// Nil when the thread has ended.
+    func summaries() async -> [SubscriptionSummary]? {
+        let told = OneShot<[SubscriptionSummary]?>()
+        send(.summarize(told))
+        return await told.wait() ?? nil
+    }
+
     private func submit(_ command: (JobID) -> Command) -> @Sendable () -> Void {
         let id = JobID.next()
-        let command = command(id)
+        send(command(id))
+        return { [state] in state.withLockSignalling { $0.commands.append(.leave(id)) } }
+    }
+
+    private func send(_ command: Command) {
         let isTaken = state.withLockSignalling { state in
             guard !state.isStopping else { return false }
             state.commands.append(command)
             return true
         }
         if !isTaken { Self.refuse(command, "the node is on its way down") }
-        return { [state] in state.withLockSignalling { $0.commands.append(.leave(id)) } }
     }
 
     /// Nil while the thread does not run.

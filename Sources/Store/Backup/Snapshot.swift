@@ -250,6 +250,7 @@ extension Store {
             try CopyIdentity(connection: copy).give(actor, generation: generation, isRestored: false)
             try Bookkeeping.writeMembers(copy, try Bookkeeping.readMembers(connection), over: nil)
             try MembersTable.copy(from: connection, to: copy)
+            try ClusterChoice.write(try ClusterChoice.read(connection), copy)
             catalog.dropStatements()
             connection.dropStatements()
             try PageCopy(from: copy, to: connection).run()

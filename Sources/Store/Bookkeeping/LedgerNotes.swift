@@ -8,6 +8,7 @@ final class LedgerNotes: Sendable {
         var postponed: [(site: Int, versions: IntervalSet)] = []
         /// Nil until a node has told.
         var absent: AbsentVersions?
+        var members: MemberNotes?
     }
 
     private let state = Mutex(State())
@@ -18,8 +19,14 @@ final class LedgerNotes: Sendable {
 
     func note(_ absent: AbsentVersions) { state.withLock { $0.absent = absent } }
 
+    /// Nil until a node has told.
+    var members: MemberNotes? {
+        get { state.withLock { $0.members } }
+        set { state.withLock { $0.members = newValue } }
+    }
+
     /// The database is another one.
-    func forget() { state.withLock { $0 = State() } }
+    func forget() { state.withLock { $0 = State(members: $0.members) } }
 
     /// The complete versions of a site that may not be in the database.
     func unwritten(_ site: Int) -> IntervalSet {

@@ -13,7 +13,7 @@ final class QueryTables {
         let connection = clocks.connection
         try QueryFunctions.install(on: connection)
         let tables: [any ComputedTable] =
-            ProgressTables(clocks: clocks, notes: notes).all + SelectedTable.all(connection)
+            ProgressTables(clocks: clocks, notes: notes).all + SelectedTable.all(connection, notes)
             + [ChangeTable(clocks, limits: limits), BufferedChangeTable(connection)]
         for table in tables { try ComputedTableModule.add(table, to: connection.handle) }
     }

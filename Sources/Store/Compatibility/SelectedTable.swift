@@ -7,21 +7,27 @@ final class SelectedTable: ComputedTable {
     let searchable: [SearchableColumn] = []
     private let query: String
     private let connection: Connection
+    private let row: (PreparedStatement) -> [Value]
 
-    init(_ name: String, _ columns: String, _ connection: Connection, query: String) {
+    /// - Parameter row: makes a row of the table of one of the query.
+    init(
+        _ name: String, _ columns: String, _ connection: Connection, query: String,
+        row: @escaping (PreparedStatement) -> [Value] = { found in (0..<found.columnCount).map { found.value($0) } }
+    ) {
+        self.row = row
         self.name = name
         self.columns = columns
         self.connection = connection
         self.query = query
     }
 
-    func makeRows() -> any ComputedRows { SelectedRows(connection, query) }
+    func makeRows() -> any ComputedRows { SelectedRows(connection, query, row) }
 
     // MARK: What Corrosion's programs ask for
 
-    static func all(_ connection: Connection) -> [SelectedTable] {
+    static func all(_ connection: Connection, _ notes: LedgerNotes) -> [SelectedTable] {
         [
-            members(connection), state(connection), schema(connection),
+            members(connection, notes), state(connection), schema(connection),
             SelectedTable(
                 "crsql_master", "key TEXT PRIMARY KEY, value ANY", connection,
                 query: "VALUES ('crsqlite_version', 170000), ('config.merge-equal-values', 1)"),
@@ -33,22 +39,16 @@ final class SelectedTable: ComputedTable {
     }
 
     /// The other members as this node knows them.
-    private static func members(_ connection: Connection) -> SelectedTable {
+    private static func members(_ connection: Connection, _ notes: LedgerNotes) -> SelectedTable {
         SelectedTable(
             "__corro_members",
             "actor_id BLOB PRIMARY KEY NOT NULL, address TEXT NOT NULL, foca_state JSON, rtt_min INTEGER, updated_at DATETIME NOT NULL",
-            connection,
-            query: """
-                SELECT actor, address,
-                    json_object('id', json_object('id', \(uuid("actor")), 'addr', address, 'ts', generation, 'cluster_id', 0,
-                        'member_id', NULL), 'incarnation', 0, 'state',
-                        CASE state WHEN 'alive' THEN 'Alive' WHEN 'suspect' THEN 'Suspect' ELSE 'Down' END), NULL, since / 1000
-                FROM __patina_members WHERE actor IS NOT (\(ownActor)) ORDER BY actor
-                """)
+            connection, query: MemberNotes.query
+        ) { (notes.members ?? MemberNotes(cluster: 0, member: nil, hasCorrosionForms: false)).row($0) }
     }
 
     private static func state(_ connection: Connection) -> SelectedTable {
-        SelectedTable("__corro_state", "key TEXT NOT NULL PRIMARY KEY, value", connection, query: "VALUES ('schema_version', 2)")
+        SelectedTable("__corro_state", "key TEXT NOT NULL PRIMARY KEY, value", connection, query: ClusterChoice.corrosionRows)
     }
 
     private static func schema(_ connection: Connection) -> SelectedTable {
@@ -64,19 +64,16 @@ final class SelectedTable: ComputedTable {
 
     /// This node's actor, as a query.
     static let ownActor = "SELECT actor FROM __patina_sites WHERE ordinal = (SELECT value FROM __patina_meta WHERE key = 'site')"
-
-    private static func uuid(_ column: String) -> String {
-        let digits = "lower(hex(\(column)))"
-        return [(1, 8), (9, 4), (13, 4), (17, 4), (21, 12)].map { "substr(\(digits), \($0), \($1))" }.joined(separator: " || '-' || ")
-    }
 }
 
 private final class SelectedRows: ComputedRows {
     private let connection: Connection
     private let query: String
+    private let row: (PreparedStatement) -> [Value]
     private var statement: PreparedStatement?
 
-    init(_ connection: Connection, _ query: String) {
+    init(_ connection: Connection, _ query: String, _ row: @escaping (PreparedStatement) -> [Value]) {
+        self.row = row
         self.connection = connection
         self.query = query
     }
@@ -88,6 +85,6 @@ private final class SelectedRows: ComputedRows {
             statement = nil
             return nil
         }
-        return (0..<statement.columnCount).map { statement.value($0) }
+        return row(statement)
     }
 }

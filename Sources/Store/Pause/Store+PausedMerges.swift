@@ -112,7 +112,7 @@ extension Store {
     }
 
     /// Those that cannot be merged go on waiting.
-    private func mergeWaiting(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+    func mergeWaiting(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
         var batch = ApplyBatch(store: self, usesSavepoints: true)
         return try write(changesMemory: true) { () throws(StoreError) in

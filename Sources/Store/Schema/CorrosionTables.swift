@@ -11,6 +11,7 @@ enum CorrosionTables {
         guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'crsql_site_id'") > 0 else {
             return nil
         }
+        try ClusterChoice.takeOver(connection)
         try connection.dropAll(where: condition)
         return """
             this was a database of Corrosion: its tables and rows are taken over, as new rows of this node; what cr-sqlite knew of their \

@@ -1,0 +1,51 @@
+import PatinaAccess
+import PatinaFeeds
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+
+/// The commands about followed queries.
+extension AdminService {
+    func subscriptions() async -> [AdminResponse] {
+        await administering { node throws(StoreError) in
+            let entries = try await node.subscriptionSummaries().summaries.map { summary in
+                JSONValue.members(
+                    ("id", .string(summary.id.description)), ("hash", .string(summary.hashText)), ("sql", .string(summary.line)),
+                    ("ms_per_sec_cost", .milliseconds(summary.costPerSecond)))
+            }
+            return [.json(.array(entries)), .success]
+        }
+    }
+
+    func subscription(hash: String?, id: ActorID?) async -> [AdminResponse] {
+        guard hash != nil || id != nil else { return [.failure("specify hash or id for subscription")] }
+        return await administering { node throws(StoreError) in
+            let (summaries, file) = try await node.subscriptionSummaries()
+            let found = summaries.first { hash == nil ? $0.id.description == id?.description : $0.hashText == hash }
+            guard let found else { return [.failure("unknown subscription hash or id")] }
+            let document = JSONValue.members(
+                ("id", .string(found.id.description)), ("hash", .string(found.hashText)), ("path", file.map(JSONValue.string) ?? .null),
+                ("last_change_id", .unsigned(found.lastChange)), ("original_query", .string(found.line)),
+                ("statements", .array(found.runs.map { .members(($0.table, .string($0.sql))) })),
+                ("ms_per_sec_cost", .milliseconds(found.costPerSecond)))
+            return [.json(document), .success]
+        }
+    }
+}
+
+extension SubscriptionSummary {
+    /// As in the header `corro-query-hash`.
+    fileprivate var hashText: String {
+        let digits = String(hash, radix: 16)
+        return String(repeating: "0", count: 16 - digits.count) + digits
+    }
+
+    /// The query on one line, without what its lines were indented by.
+    fileprivate var line: String {
+        sql.split(whereSeparator: \.isNewline).map { line in
+            var rest = line.drop(while: \.isWhitespace)
+            while rest.last?.isWhitespace == true { rest.removeLast() }
+            return rest
+        }.joined(separator: " ")
+    }
+}

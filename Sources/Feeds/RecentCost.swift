@@ -1,0 +1,35 @@
+import PatinaProtocol
+
+/// How long a query has worked lately: in the present minute and the one before.
+struct RecentCost {
+    private static let window = Duration.seconds(60)
+
+    /// When the present window began; nil before the first run.
+    private var start: Instant?
+    private var present = Duration.zero
+    /// Nil in the first window.
+    private var former: Duration?
+
+    mutating func add(_ work: Duration, now: Instant) {
+        advance(to: now)
+        present += work
+    }
+
+    /// For each second that has passed. A query that is younger than that has had one.
+    func perSecond(now: Instant) -> Duration {
+        var cost = self
+        cost.advance(to: now)
+        let passed = now - (cost.start ?? now) + (cost.former == nil ? .zero : Self.window)
+        return (cost.present + (cost.former ?? .zero)) * 1_000 / max(passed.milliseconds, 1_000)
+    }
+
+    private mutating func advance(to now: Instant) {
+        guard let start else {
+            self.start = now
+            return
+        }
+        guard now - start >= Self.window else { return }
+        let windows = (now - start).nanoseconds / Self.window.nanoseconds
+        (self.start, former, present) = (start + Self.window * windows, windows == 1 ? present : .zero, .zero)
+    }
+}

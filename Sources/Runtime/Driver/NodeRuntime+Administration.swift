@@ -1,0 +1,116 @@
+import PatinaAccess
+import PatinaFeeds
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import PatinaStore
+
+/// What needs the database goes on the lane of the operator, so that it does not wait behind writes.
+extension NodeRuntime: NodeAdministration {
+    package var cluster: UInt16 { driver.cluster.withLock { $0 } }
+
+    package func setCluster(_ cluster: UInt16) async throws(StoreError) {
+        let configured = driver.configuration.cluster
+        try await withStoreThenNode { (store: Store) throws(StoreError) in
+            try store.choose(cluster: cluster, configured: configured)
+            return store.ledger
+        } _: {
+            $0.join(cluster: cluster, stored: $1)
+        }
+    }
+
+    package func memberReports() async -> [MemberReport] {
+        await ask { driver in
+            let unheard = driver.running?.node.unheardMembers ?? []
+            return (driver.history?.reports(of: driver.members, now: .now) ?? [])
+                + unheard.map { MemberReport(Member(record: $0, incarnation: 0, state: .down), standing: .unheard) }
+        } ?? []
+    }
+
+    package func ledger() async throws(StoreError) -> VersionLedger { try await whileRunning { $0.running?.node.ledger } }
+
+    package func ledgers() async throws(StoreError) -> (node: VersionLedger, stored: VersionLedger) {
+        let both = try await withStoreThenNode { (store: Store) throws(StoreError) in
+            try store.storedLedger()
+        } _: { driver, stored in
+            (driver.running?.node.ledger, stored)
+        }
+        guard let node = both.0 else { throw .closed }
+        return (node, both.1)
+    }
+
+    package func reconcileLedger() async throws(StoreError) {
+        try await withStoreThenNode { (store: Store) throws(StoreError) in
+            try store.reconcileLedger()
+            return store.ledger
+        } _: {
+            $0.reconcile(stored: $1)
+        }
+    }
+
+    package func mergeBuffered(_ actor: ActorID, version: UInt64) async throws(StoreError) -> BufferedOutcome {
+        try await withStoreThenNode { (store: Store) throws(StoreError) in
+            try store.mergeBuffered(actor, version: version)
+        } _: { driver, result in
+            if !result.1.isEmpty { driver.storeChanged(result.1) }
+            return result.0
+        }
+    }
+
+    package func subscriptionSummaries() async throws(StoreError) -> (summaries: [SubscriptionSummary], file: String?) {
+        guard let summaries = await subscriptions.summaries() else { throw .closed }
+        return (summaries, driver.configuration.subscriptionsFile)
+    }
+
+    package func treePlace() async throws(StoreError) -> TreePlace { try await whileRunning { $0.running?.node.treePlace(now: .now) } }
+
+    package func reloadDictionaries() async throws(DictionaryFault) -> Int {
+        let read = OneShot<(files: DictionaryFiles, faults: [DictionaryFault])>()
+        startThread(named: "patina-dicts") { [settings = driver.configuration.compression] in read.complete(DictionaryFiles.read(settings))
+        }
+        // In a task of its own, which nobody cancels.
+        guard let (files, faults) = await Task(operation: { await read.wait() }).value else { preconditionFailure("the thread answers") }
+        if let fault = faults.first { throw fault }
+        await ask { $0.compression?.replace(files) }
+        return files.count
+    }
+
+    private func whileRunning<Answer: Sendable>(_ question: @escaping @Sendable (NodeDriver) -> Answer?) async throws(StoreError) -> Answer
+    {
+        guard let answer = await ask(question) ?? nil else { throw .closed }
+        return answer
+    }
+
+    /// Runs `first` on the writer's thread, and `then` on the node's loop: behind all that the store had to tell the node before, and in
+    /// front of all that comes later.
+    private func withStoreThenNode<Found: Sendable, Answer: Sendable>(
+        _ first: @escaping @Sendable (Store) throws(StoreError) -> Found, _ then: @escaping @Sendable (NodeDriver, Found) -> Answer
+    ) async throws(StoreError) -> Answer {
+        let answer = OneShot<Answer>()
+        try await writer.request(lane: .control, timeout: nil) { [driver] (store: Store) throws(StoreError) in
+            let found = try first(store)
+            driver.loop.execute { answer.complete(then(driver, found)) }
+        }
+        // The loop keeps the order, and may have ended.
+        return try await whileRunning { _ in answer.current }
+    }
+}
+
+extension WriterThread {
+    /// The cluster in which the node starts. The log says so where that is not what the configuration has.
+    func cluster(configured: UInt16, logger: Logger) async throws(StoreError) -> UInt16 {
+        let cluster = try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+            try store.cluster(configured: configured)
+        }
+        if cluster != configured {
+            let words = "the cluster is the one that was set for this database"
+            let metadata: Logger.Metadata = ["cluster_id": "\(cluster)"]
+            if configured == 0 {
+                logger.info("\(words)", metadata: metadata)
+            } else {
+                logger.warning("\(words), not \(configured): change gossip.cluster_id, or take it out", metadata: metadata)
+            }
+        }
+        return cluster
+    }
+}

@@ -1,0 +1,107 @@
+import PatinaAccess
+import PatinaProtocol
+import PatinaStore
+
+/// What has been seen of each member over time, which the node has no use for and operators ask. Belongs to the node's loop.
+struct MemberHistory {
+    /// Round trips that are kept of a member.
+    static let roundTripLimit = 20
+    /// How long the members of a cluster that the node has left are still told.
+    static let leftBehindTime = Duration.seconds(60)
+
+    private struct Entry {
+        var report: MemberReport
+        /// The stamp of the generation before the present one.
+        var former = HybridTimestamp.zero
+    }
+
+    /// For queries.
+    let notes: MemberNotes
+    private let wallClock: @Sendable () -> Int64
+    /// As many as the node remembers members.
+    private var entries: [ActorID: Entry] = [:]
+    private var leftBehind: (reports: [MemberReport], until: Instant) = ([], .zero)
+
+    /// - Parameter wallClock: nanoseconds since 1970.
+    init(notes: MemberNotes, wallClock: @escaping @Sendable () -> Int64) {
+        self.notes = notes
+        self.wallClock = wallClock
+    }
+
+    /// - Parameter member: what the node knows of an actor.
+    mutating func show(_ changes: MemberChanges, member: (ActorID) -> Member?) {
+        for actor in changes.forgotten { set(nil, of: actor) }
+        for row in changes.rows {
+            guard let member = member(row.record.actor) else { continue }
+            var entry = entry(for: member)
+            entry.report.roundTripClass = row.roundTripClass
+            set(entry, of: row.record.actor)
+        }
+    }
+
+    mutating func hear(_ measurement: Measurement) {
+        switch measurement {
+        case .probed(let actor, let roundTrip): compared(with: actor, roundTrip: roundTrip)
+        case .synced(let actor, let chunks, _) where chunks > 0: compared(with: actor, roundTrip: nil)
+        default: break
+        }
+    }
+
+    private mutating func compared(with actor: ActorID, roundTrip: Duration?) {
+        guard var entry = entries[actor] else { return }
+        entry.report.lastCompared = HybridTimestamp(unixNanoseconds: wallClock())
+        if let roundTrip { entry.report.roundTrips = [roundTrip] + entry.report.roundTrips.prefix(Self.roundTripLimit - 1) }
+        set(entry, of: actor)
+    }
+
+    /// The node goes to another cluster. These are the other members that were present.
+    mutating func move(to cluster: UInt16, leaving others: [Member], now: Instant) {
+        let reports = others.map { member in
+            var report = entry(for: member).report
+            report.standing = .leftBehind(cluster: notes.cluster)
+            return report
+        }
+        leftBehind = (reports, now + Self.leftBehindTime)
+        notes.cluster = cluster
+    }
+
+    /// Of these members, and of those that were left behind and have not followed.
+    func reports(of members: [Member], now: Instant) -> [MemberReport] {
+        let behind = now < leftBehind.until ? leftBehind.reports : []
+        let here = Set(members.map(\.record.actor))
+        return members.map { entry(for: $0).report } + behind.filter { !here.contains($0.member.record.actor) }
+    }
+
+    /// What is kept of a member, brought up to date.
+    private func entry(for member: Member) -> Entry {
+        let (known, wall) = (entries[member.record.actor], wallClock())
+        var entry = known ?? Entry(report: MemberReport(member))
+        let before = entry.report.member
+        entry.report.member = member
+        if known == nil || before.state != member.state { entry.report.since = wall / 1_000_000 }
+        if before.record.address != member.record.address { entry.report.roundTrips = [] }
+        let isNew = known == nil || before.record.generation != member.record.generation
+        if isNew { entry.former = entry.report.identity }
+        if let stamp = Self.stamp(of: member) ?? (isNew ? HybridTimestamp(unixNanoseconds: wall) : nil) {
+            // Its clock may have been set back.
+            entry.report.identity = max(stamp, HybridTimestamp(ntp64: min(entry.former.ntp64, .max - 1) + 1))
+        }
+        return entry
+    }
+
+    /// The same at every node. Generations count in the bits below a millisecond.
+    private static func stamp(of member: Member) -> HybridTimestamp? {
+        guard let life = member.attributes.life else { return nil }
+        let milliseconds = Int64(min(life.startedAt, UInt64(UInt32.max) * 1_000))
+        return HybridTimestamp(
+            ntp64: HybridTimestamp(unixNanoseconds: milliseconds * 1_000_000).ntp64 + member.record.generation % (1 << 22))
+    }
+
+    private mutating func set(_ entry: Entry?, of actor: ActorID) {
+        entries[actor] = entry
+        let note = (entry?.report).map {
+            MemberNotes.Note(identity: $0.identity, incarnation: $0.member.incarnation, leastRoundTrip: $0.roundTrips.min()?.milliseconds)
+        }
+        notes.set(note, of: actor)
+    }
+}

@@ -52,6 +52,7 @@ struct BackupCommand: ParsableCommand {
         let database = try global.databasePath()
         do {
             let report = try Backup.write(.file(database), to: path, progressed: ProgressLine("copied").show)
+            if Dialect.current == .corrosion { try Backup.addCorrosionState(to: path) }
             ProgressLine.clear()
             if output.json {
                 var members: [(String, JSONValue)] = [("path", .string(path)), ("bytes", .integer(report.bytes))]

@@ -48,9 +48,6 @@ public protocol AgentBackend: Sendable {
     /// Whether the node has had everything that its peers knew when it started; stays true.
     func hasCaughtUp() async -> Bool
 
-    /// Whether the node believes to have the versions that its database has.
-    func isBookkeepingConsistent() async -> Bool
-
     /// Every member that the node remembers, itself included.
     func members() async -> [Member]
 

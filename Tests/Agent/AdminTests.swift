@@ -46,7 +46,13 @@ struct AdminProtocolTests {
             (#"{"Cluster":{"Members":null}}"#, .members), (#"{"Cluster":"MembershipStates"}"#, .membershipStates),
             (#"{"Cluster":"Rejoin"}"#, .rejoin), (#"{"Cluster":"Reconnect"}"#, .reconnect),
             (#"{"Sync":"Generate"}"#, .syncState), (#"{"Log":{"Set":{"filter":"debug"}}}"#, .setLogFilter("debug")),
-            (#"{"Log":"Reset"}"#, .resetLogFilter),
+            (#"{"Log":"Reset"}"#, .resetLogFilter), (#"{"Log":{"Set":["debug"]}}"#, .setLogFilter("debug")),
+            (#"{"Cluster":{"SetId":65535}}"#, .setClusterID(65_535)), (#"{"Dialect":"corrosion"}"#, .speak(.corrosion)),
+            (
+                #"{"Actor":{"Version":["{00000000-0000-0001-0000-00000000000A}",7]}}"#,
+                .actorVersion(actor: .init(high: 1, low: 10), version: 7)
+            ),
+            (#"{"Subs":{"Info":{"more":1}}}"#, .subscription(hash: nil, id: nil)), (#"{"ReloadDicts":null}"#, .reloadDictionaries),
         ])
     func commands(text: String, expected: AdminCommand) throws {
         #expect(try AdminCommand(json: Array(text.utf8)) == expected)
@@ -60,10 +66,9 @@ struct AdminProtocolTests {
             (#""Pong""#, "\"Pong\" is no known command"), ("[]", "the frame is no known command"), ("{}", "the frame is no known command"),
             (#"{"Cluster":"Explode"}"#, "\"Cluster Explode\" is no known command"), (#"{"Cluster":1}"#, "\"Cluster\" is no known command"),
             (#""Cluster""#, "\"Cluster\" is no known command"), (#"{"Ping":1}"#, "\"Ping\" is no known command"),
-            (#"{"Cluster":{"SetId":3}}"#, "the command Cluster SetId is not supported in this version"),
-            (#"{"Subs":{"Info":{"hash":null,"id":"x"}}}"#, "the command Subs Info is not supported in this version"),
-            (#"{"Actor":{"Version":{"actor_id":"x","version":1}}}"#, "the command Actor Version is not supported in this version"),
-            (#""ReloadDicts""#, "the command ReloadDicts is not supported in this version"),
+            (#"{"Cluster":{"SetId":65536}}"#, #"Cluster SetId needs a number from 0 to 65535, as in {"Cluster":{"SetId":3}}"#),
+            (#"{"Subs":{"Info":{"hash":null,"id":"x"}}}"#, "Subs Info needs a UUID as id"),
+            (#"{"Actor":{"Version":[1]}}"#, "Actor Version takes an object with actor_id, version"),
             (#"{"Log":{"Set":{}}}"#, "Log Set needs a filter, as in {\"Log\":{\"Set\":{\"filter\":\"debug\"}}}"),
             (#"{"Ping":null,"Reload":null}"#, "the frame is no known command"),
         ])
@@ -96,6 +101,7 @@ struct AdminProtocolTests {
                         frames += 1
                         _ = try? AdminCommand(json: frame)
                         _ = try? AdminResponse(json: frame)
+                        _ = SerdeComplaint.of(frame)
                     }
                 }
             } catch {
@@ -259,7 +265,7 @@ struct AdminSocketTests {
     func connection() async throws {
         try await withSocket { client in
             let answers = try await client.converse { connection in
-                for text in [#""Ping""#, "garbage", #"{"Subs":"List"}"#, #""Ping""#] { try connection.send(Array(text.utf8)) }
+                for text in [#""Ping""#, "garbage", #"{"Subs":"Lost"}"#, #""Ping""#] { try connection.send(Array(text.utf8)) }
                 try connection.write([0xFF, 0xFF, 0xFF, 0xFF])
                 var answers: [AdminResponse] = []
                 while let frame = try connection.receive() { answers.append(try AdminResponse(json: frame)) }
@@ -268,10 +274,30 @@ struct AdminSocketTests {
             #expect(
                 answers == [
                     .success, .failure("the command is not JSON: a value is missing at line 1 column 1"),
-                    .failure("the command Subs List is not supported in this version"), .success,
+                    .failure("\"Subs Lost\" is no known command"), .success,
                     .failure("a frame of 4294967295 bytes is over the limit of 104857600"),
                 ])
             #expect(try await client.send(.ping).isEmpty)
+        }
+    }
+
+    @Test("admin client: an agent that knows no dialects, and hangs up for it, is asked all the same")
+    func unknownDialect() async throws {
+        try await withTemporaryDirectory { root in
+            var client = AdminClient(path: "\(root)/admin.sock")
+            client.dialect = .patina
+            let listener = try SocketFile(key: "test", path: client.path, mode: 0o600).listen()
+            Thread.detachNewThread {
+                defer { close(listener) }
+                for answers in [[AdminResponse.failure("unknown variant `Dialect`")], [.json(.integer(1)), .success]] {
+                    var wanted = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
+                    guard poll(&wanted, 1, 60_000) == 1 else { return }
+                    let connection = AdminConnection(accept(listener, nil, nil))
+                    _ = try? connection.receive()
+                    for answer in answers { try? connection.send(answer.json()) }
+                }
+            }
+            #expect(try await client.send(.members) == [.integer(1)])
         }
     }
 

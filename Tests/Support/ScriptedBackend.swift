@@ -109,7 +109,6 @@ public struct ScriptedBackend: AgentBackend {
     ) async -> ConfirmedVersion { confirmation }
     public func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool { hasSeen }
     public func hasCaughtUp() async -> Bool { isCaughtUp }
-    public func isBookkeepingConsistent() async -> Bool { true }
 
     public func members() async -> [Member] { knownMembers }
     public func status() async -> AgentStatus? { reportedStatus }

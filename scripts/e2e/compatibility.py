@@ -354,9 +354,16 @@ CHECKS = {
         '{"Log":{"Set":{"filter":"debug"}}}': [
             admin({"Log": {"Set": {"filter": "debug"}}}, "Success"), admin({"Log": {"Set": {"filter": "a=b=c"}}}, "Error.*a=b=c")],
         '{"Log":"Reset"}': admin({"Log": "Reset"}, "Success"),
-        **{json.dumps(name, separators=(",", ":")): admin(name, "Error.*not supported") for name in (
-            {"Sync": "ReconcileGaps"}, {"Cluster": {"SetId": 3}}, {"Subs": "List"},
-            {"Plumtree": "Stats"}, {"Actor": {"Version": {"actor_id": NOBODY, "version": 1}}}, "ReloadDicts")},
+        '{"Sync":"ReconcileGaps"}': admin({"Sync": "ReconcileGaps"}, "Log.*believes in", "Success"),
+        '{"Sync":{"ProcessBufferedChanges":…}}': admin(
+            {"Sync": {"ProcessBufferedChanges": {"actor_id": NOBODY, "version": 1, "chunk_size": 1}}}, "Error.*not fully buffered"),
+        '{"Actor":{"Version":…}}': admin({"Actor": {"Version": {"actor_id": NOBODY, "version": 1}}}, "Error.*no version of"),
+        '{"Cluster":{"SetId":3}}': admin({"Cluster": {"SetId": 0}}, "Log.*stays in cluster 0", "Success", node=3),
+        '{"Subs":"List"}': admin({"Subs": "List"}, '"id".*"hash".*"sql".*"ms_per_sec_cost"', "Success"),
+        '{"Subs":{"Info":…}}': admin({"Subs": {"Info": {"id": NOBODY}}}, "Error.*unknown subscription"),
+        '{"Plumtree":"Stats"}': admin({"Plumtree": "Stats"}, r'"eager_peers": \["\S+", "\S+"\].*"known_peers": 2', "Success"),
+        '"ReloadDicts"': admin("ReloadDicts", "Log.*dict_dir: 0", "Success"),
+        "a frame that is no command": admin("Nope", "Error.*no known command"),
     },
     "Metrics": {
         "corro_db_gaps_sum": ask("GET /v1/health", has='"gaps":0'),

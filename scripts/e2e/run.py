@@ -20,6 +20,7 @@ import traceback
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import addresses  # noqa: E402
+import administration  # noqa: E402
 import backup  # noqa: E402
 import bad_input  # noqa: E402
 import budget  # noqa: E402
@@ -41,6 +42,7 @@ import pauses  # noqa: E402
 import proxies  # noqa: E402
 import quick_starts  # noqa: E402
 import readers  # noqa: E402
+import recorded_admin  # noqa: E402
 import recording  # noqa: E402
 import refusals  # noqa: E402
 import registrars  # noqa: E402
@@ -63,7 +65,7 @@ MODULES = [
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
-    pauses, compressing,
+    pauses, compressing, administration, recorded_admin,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

@@ -15,7 +15,7 @@ extension Settings {
         },
         Setting(
             "gossip.compression.dict_dir", "\"/etc/patina/dictionaries\"", fallback: "none",
-            "a directory with dictionaries of zstd, read at the start: no peer has to send these"
+            "a directory with dictionaries of zstd, read at the start and by the admin command `ReloadDicts`: no peer has to send these"
         ) { (reader, key, new) throws(ConfigurationError) in new.gossip.compression.directory = try reader.string(key) },
         Setting(
             "gossip.compression.dict_file", "\"services.dict\"", fallback: "the one that the cluster trains",

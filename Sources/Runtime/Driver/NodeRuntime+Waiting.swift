@@ -7,16 +7,6 @@ extension NodeRuntime {
     /// Whether this node has had everything that its peers knew when it started; stays true.
     public func hasCaughtUp() async -> Bool { await ask { $0.hasCaughtUp } ?? false }
 
-    /// Whether the node believes to have the versions that its database has. What is on its way between the two gets a second to arrive.
-    public func isBookkeepingConsistent() async -> Bool {
-        for _ in 0..<20 {
-            let stored = try? await writer.request(lane: .control, timeout: nil) { (store: Store) in store.ledger.fingerprint }
-            if let stored, await status()?.digest == stored { return true }
-            try? await Task.sleep(for: .milliseconds(50))
-        }
-        return false
-    }
-
     /// Waits until versions of any actors are here, so that queries see them. False when they are not within `patience`.
     public func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool {
         let told = OneShot<Bool>()

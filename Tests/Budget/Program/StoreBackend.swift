@@ -65,7 +65,6 @@ final class StoreBackend: AgentBackend, @unchecked Sendable {
     ) async -> ConfirmedVersion { ConfirmedVersion(version: version, holders: [], missing: []) }
     func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool { false }
     func hasCaughtUp() async -> Bool { true }
-    func isBookkeepingConsistent() async -> Bool { true }
     func members() async -> [Member] { [] }
     func status() async -> AgentStatus? { nil }
     func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport { throw .closed }

@@ -2,24 +2,44 @@ import CSQLite
 import Glibc
 import PatinaProtocol
 
+/// Who has made a database.
+enum DatabaseOrigin {
+    case new, patina, corrosion, other
+
+    init(_ connection: Connection) throws(StoreError) {
+        let tables = try connection.prepareUncached(
+            "SELECT count(*), sum(name = '__patina_meta'), sum(name = 'crsql_master' OR name = 'crsql_site_id') FROM sqlite_schema")
+        _ = try tables.step()
+        self = tables.integer(0) == 0 ? .new : tables.integer(1) > 0 ? .patina : tables.integer(2) == 2 ? .corrosion : .other
+    }
+}
+
 /// Prepares a database file that was there before it became one of ours, while nothing of ours is in it yet.
 struct ExistingDatabase {
     let connection: Connection
     let path: String
     /// What its owner should know.
     private(set) var notes: [String] = []
+    private var origin: DatabaseOrigin
 
-    init(_ connection: Connection, path: String) {
+    /// Takes a database of Corrosion over. To be called before anything is written, so that one which is refused stays as it is.
+    init(_ connection: Connection, path: String, _ options: StoreOptions) throws(StoreError) {
         self.connection = connection
         self.path = path
+        sqlite3_busy_timeout(connection.handle, 5_000)
+        origin = try DatabaseOrigin(connection)
+        guard origin == .corrosion, options.takesOverCorrosion else { return }
+        try checkEncoding()
+        _ = try CorrosionImport.takeOver(connection, path: path, options.takeOver ?? TakeOverSettings())
+        origin = .patina
+        notes.append(
+            "\(path) was a database of Corrosion and is taken over. The way back is \(CorrosionImport.keptPath(of: path)): remove it "
+                + "when that is needed no more")
     }
 
     /// - Throws: `StoreError.corrupt` for one that cannot be taken over, with the way out.
     mutating func prepare() throws(StoreError) {
-        guard try connection.integer("SELECT count(*) FROM sqlite_schema") > 0 else { return }
-        guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") == 0 else {
-            return
-        }
+        guard origin == .corrosion || origin == .other else { return }
         try checkEncoding()
         try makeShrinkable()
     }

@@ -79,7 +79,8 @@ public final class Store {
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
 
-    /// Opens a database, and makes it one of ours when it is new or a plain SQLite database.
+    /// Opens a database, and makes it one of ours when it is new or a plain SQLite database. One of Corrosion is taken over with its
+    /// history, and kept beside it as `PATH.corrosion`.
     ///
     /// Throws `StoreError.corrupt` when the file is damaged, cut short or not a database, and `StoreError.sqlite` when it cannot be
     /// opened or written; `StoreError.busy` when another store has the file open.
@@ -107,14 +108,11 @@ public final class Store {
             defer { mended?.1.close() }
             damagedLog = mended?.0.description
             if case .file(let path) = location { keptFiles = KeptFiles.all(of: path) } else { keptFiles = [] }
+            var existing: ExistingDatabase?
+            if case .file(let path) = location, !options.simulated { existing = try ExistingDatabase(connection, path: path, options) }
             try Self.configure(connection, location, options)
-            if case .file(let path) = location, !options.simulated {
-                var existing = ExistingDatabase(connection, path: path)
-                try existing.prepare()
-                notes = existing.notes
-            } else {
-                notes = []
-            }
+            try existing?.prepare()
+            notes = existing?.notes ?? []
             AllowedSQL.dropModules(of: connection)
             try context.install()
             try QueryFunctions.install(on: connection)

@@ -72,6 +72,10 @@ public struct StoreOptions: Sendable {
     public var simulated = false
     /// Tells the file from its copies where no file system does: on a simulated disk.
     package var home: Int64?
+    /// For the case that the database is one of Corrosion.
+    package var takeOver: TakeOverSettings?
+    /// False for the copy in which that is done.
+    var takesOverCorrosion = true
 
     /// Tables get guards that make every other program fail that tries to write them. False only where no other program can get at the
     /// database.

@@ -31,6 +31,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.readers.connections = max(4, min(runtime.readers.connections, (OpenFiles.spared - 32) / 3))
     runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
     runtime.schema = try SchemaFiles.load(configuration.database.schemaPaths) { logger.warning("\($0)") }
+    runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU
     runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload

@@ -98,7 +98,7 @@ struct RowAuditor {
         defer { statement.reset() }
         for (offset, value) in values.enumerated() { try statement.bind(Int32(offset + 1), value) }
         guard try statement.step() else {
-            let tombstone = try clocks.readTombstone(audited.table, key, 0..<key.count)
+            let tombstone = try clocks.readEitherTombstone(audited.table, key)
             return AuditedRow(
                 key: key, causalLength: tombstone?.causalLength ?? 0, cells: [], sentinel: tombstone?.sentinel.map(mark))
         }

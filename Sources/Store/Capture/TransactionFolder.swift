@@ -231,7 +231,7 @@ struct TransactionFolder {
     private mutating func read(_ table: Int, _ key: Range<Int>, _ hash: UInt64, rowid: Int64, isNewRow: Bool) throws(StoreError) -> Int {
         var row = PendingRow(table: table, key: key, hash: hash, origin: .none, rowid: rowid, causalLength: 0)
         if isNewRow {
-            if tables[table].mayHaveTombstones, let tombstone = try clocks.readTombstone(tables[table], buffer.bytes, key) {
+            if tables[table].mayHaveTombstones, let tombstone = try clocks.readDeletion(tables[table], buffer.bytes, key) {
                 row = PendingRow(
                     table: table, key: key, hash: hash, origin: .tombstone, rowid: rowid, causalLength: tombstone.causalLength,
                     sentinel: tombstone.sentinel)

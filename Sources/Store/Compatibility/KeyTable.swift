@@ -91,7 +91,7 @@ private final class KeyRows: ComputedRows {
                 break
             }
             let key = tombstones.blob(0)
-            if try clocks.readTombstone(table, key, 0..<key.count) != nil { return try row(key) }
+            if !HashedKey.isOne(key), try clocks.readTombstone(table, key, 0..<key.count) != nil { return try row(key) }
         }
         return try found.popLast().map { (key) throws(StoreError) in try row(key) }
     }

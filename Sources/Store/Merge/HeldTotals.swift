@@ -44,6 +44,7 @@ extension Catalog {
     /// Looks again at what tables do not take or show otherwise.
     func readHeld(_ connection: Connection) throws(StoreError) {
         held = try HeldTotals.read(connection)
+        mayHaveHashedKeys = try Bookkeeping.readMeta(connection, HashedKey.metaKey) != nil
         try readWhatIsHeld(connection)
     }
 

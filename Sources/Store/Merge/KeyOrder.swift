@@ -21,6 +21,7 @@ struct KeyOrder {
     }
 
     func reordered(_ key: [UInt8], _ table: Table) throws(MergeFailure) -> [UInt8] {
+        if HashedKey.isOne(key) { return key }
         let values: [Value]
         do { values = try PackedKey.decode(key) } catch { throw .refused("table \(table.name): \(error.reason)") }
         guard values.count == places.count else {

@@ -70,7 +70,10 @@ struct RowMerger {
     }
 
     mutating func mergeRow(_ row: RowChange, _ table: Table, _ key: [Value], _ existence: UInt64?) throws(StoreError) {
-        guard !key.isEmpty else { return try hold(row, table, existence, KeyFit.misfit(row.key, in: table)) }
+        guard !key.isEmpty else {
+            if row.causalLength & 1 == 0, HashedKey.isOne(row.key) { return try mergeHashedDeletion(row, table) }
+            return try hold(row, table, existence, KeyFit.misfit(row.key, in: table))
+        }
         let hash = row.key.withUnsafeBytes { keyHash($0) }
         if window == nil, expectsNewRows, try insertNew(row, table, key, hash) { return }
         guard var local = try readLocal(row, table, key, hash) else {
@@ -113,6 +116,16 @@ struct RowMerger {
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
     }
 
+    /// Keeps the deletion of a row whose key is not known. Upkeep looks for the row.
+    private mutating func mergeHashedDeletion(_ row: RowChange, _ table: Table) throws(StoreError) {
+        var local = try clocks.readTombstone(table, row.key, 0..<row.key.count) ?? RowClock()
+        let decision = Merge.merge(into: &local, row, site: site, version: version, sites: clocks.sites.actors) { _ in .null }
+        guard decision.changesClock, let sentinel = local.sentinel else { return }
+        try clocks.writeTombstone(table, row.key, 0..<row.key.count, causalLength: local.causalLength, sentinel)
+        row.key.withUnsafeBytes { keys.addDeleted(table, key: $0) }
+        try clocks.askForSearch(of: table)
+    }
+
     /// Keeps the change of a row that cannot exist here.
     private mutating func hold(_ row: RowChange, _ table: Table, _ existence: UInt64?, _ reason: String) throws(StoreError) {
         try HeldRows(clocks: clocks).hold(row, of: table, site: site, version: version, existence: existence, reason: reason)
@@ -149,7 +162,7 @@ struct RowMerger {
         let capture = table.capture
         for offset in row.cells.indices where !capture[offset].affinity.keepsUnchanged(row.cells[offset].value) { return false }
         let keyRange = 0..<row.key.count
-        if table.mayHaveTombstones, try clocks.readTombstone(table, row.key, keyRange, hash: hash) != nil { return false }
+        if table.mayHaveTombstones, try clocks.readDeletion(table, row.key, keyRange, hash: hash) != nil { return false }
         let insert = try table.statements(.insertUnlessThere)
         for offset in key.indices { try insert.bindBorrowed(Int32(offset + 1), key[offset]) }
         for offset in row.cells.indices { try insert.bindBorrowed(Int32(key.count + offset + 1), row.cells[offset].value) }
@@ -226,7 +239,7 @@ struct RowMerger {
         let key = UnsafeRawBufferPointer(rebasing: body[row.key])
         if table.mayHaveTombstones {
             let copy = Array(key)
-            if try clocks.readTombstone(table, copy, 0..<copy.count) != nil { return false }
+            if try clocks.readDeletion(table, copy, 0..<copy.count) != nil { return false }
         }
         try InsertedRows.bind(row, body, of: table, to: statement)
         guard try Self.isTaken(statement, table), sqlite3_changes(clocks.connection.handle) > 0 else { return false }
@@ -248,7 +261,7 @@ struct RowMerger {
         for offset in key.indices { try find.bind(Int32(offset + 1), key[offset]) }
         defer { find.reset() }
         guard try find.step() else {
-            if table.mayHaveTombstones, let tombstone = try clocks.readTombstone(table, row.key, 0..<row.key.count, hash: hash) {
+            if table.mayHaveTombstones, let tombstone = try clocks.readDeletion(table, row.key, 0..<row.key.count, hash: hash) {
                 return LocalRow(clock: tombstone, rowid: nil, hasTombstone: true)
             }
             return LocalRow(clock: RowClock(), rowid: nil)

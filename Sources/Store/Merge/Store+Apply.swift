@@ -199,6 +199,7 @@ struct ApplyBatch {
     mutating func complete(_ actor: ActorID, _ site: Int, _ versions: ClosedRange<UInt64>, hasRow: Bool) {
         if !hasRow { allHaveRows = false }
         store.buffered.isExact = false
+        if store.catalog.isSearchDue { (store.upkeepState.mayHaveCleanup, store.catalog.isSearchDue) = (true, false) }
         store.context.recorder?.endVersion(actor, versions.upperBound)
         store.ledger.apply(.completed(actor, versions: versions))
         changes.append(.completed(actor, versions: versions))

@@ -28,7 +28,8 @@ struct Adoption {
         let rowid = table.keying == .packedKey ? "0" : table.keying == .rowidAlias ? quoted(table.keyColumns[0].name) : table.rowidName
         let columns = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(quoted).joined(separator: ", ")
         let rows = try store.connection.prepareUncached("SELECT \(rowid), \(columns) FROM \(quoted(table.name))")
-        let rules = AdoptableRow(declaration: declaration, table: table, valueBytes: store.options.limits.valueBytes)
+        let rules = AdoptableRow(
+            declaration, valueBytes: store.options.limits.valueBytes, remedy: "with sqlite3 before the table is replicated")
         store.context.beginTransaction()
         while try rows.step() {
             try rules.check(rows, from: 1)
@@ -53,15 +54,24 @@ struct Adoption {
 }
 
 /// What a row must be like to travel. What a client may not write cannot be adopted either: a peer would never get it.
-private struct AdoptableRow {
-    let declaration: SchemaScript.Declaration
-    let table: Table
-    let valueBytes: Int
+struct AdoptableRow {
+    private let declaration: SchemaScript.Declaration
+    private let keyColumns: [(name: String, affinity: Affinity)]
+    private let columns: [ColumnShape]
+    private let valueBytes: Int
+    private let remedy: String
+
+    /// - Parameter remedy: how and when rows are changed that cannot travel.
+    init(_ declaration: SchemaScript.Declaration, valueBytes: Int, remedy: String) {
+        (self.declaration, self.valueBytes, self.remedy) = (declaration, valueBytes, remedy)
+        keyColumns = declaration.shape.keyColumns.map { ($0.name, declaration.shape.affinity(of: $0)) }
+        columns = declaration.shape.replicatedColumns
+    }
 
     /// The row's columns are the key columns, then the columns.
     func check(_ row: PreparedStatement, from first: Int32) throws(StoreError) {
         var keyBytes = 0
-        for (offset, column) in table.keyColumns.enumerated() {
+        for (offset, column) in keyColumns.enumerated() {
             let index = first + Int32(offset)
             switch sqlite3_column_type(row.handle, index) {
             case SQLITE_NULL:
@@ -76,17 +86,17 @@ private struct AdoptableRow {
         }
         // In the form in which it travels a key is a little longer.
         let limit = valueBytes / CaptureBuffer.keyShare
-        if keyBytes + 16 * table.keyColumns.count > limit {
-            var packed: [UInt8] = [UInt8(table.keyColumns.count)]
-            for offset in table.keyColumns.indices { row.appendKeyColumn(first + Int32(offset), to: &packed) }
+        if keyBytes + 16 * keyColumns.count > limit {
+            var packed: [UInt8] = [UInt8(keyColumns.count)]
+            for offset in keyColumns.indices { row.appendKeyColumn(first + Int32(offset), to: &packed) }
             if packed.count > limit {
-                let size = table.keyColumns.map { "length(CAST(\(quoted($0.name)) AS BLOB))" }.joined(separator: " + ")
+                let size = keyColumns.map { "length(CAST(\(quoted($0.name)) AS BLOB))" }.joined(separator: " + ")
                 let longest = limit - (packed.count - keyBytes)
                 throw refusal("has a key of \(keyBytes) bytes; at most \(longest) can travel", finding: "\(size) > \(longest)")
             }
         }
-        for (offset, column) in table.columns.enumerated() {
-            let index = first + Int32(table.keyColumns.count + offset)
+        for (offset, column) in columns.enumerated() {
+            let index = first + Int32(keyColumns.count + offset)
             let type = sqlite3_column_type(row.handle, index)
             guard type == SQLITE_TEXT || type == SQLITE_BLOB else { continue }
             let bytes = Int(sqlite3_column_bytes(row.handle, index))
@@ -99,13 +109,13 @@ private struct AdoptableRow {
 
     private func refusal(_ reason: String, finding condition: String) -> StoreError {
         declaration.error(
-            "table '\(table.name)' exists and \(reason). Change or delete such rows with sqlite3 before the table is replicated: "
-                + "SELECT * FROM \(quoted(table.name)) WHERE \(condition)")
+            "table '\(declaration.shape.name)' exists and \(reason). Change or delete such rows \(remedy): "
+                + "SELECT * FROM \(quoted(declaration.shape.name)) WHERE \(condition)")
     }
 
     /// The key as SQL, cut where it is long.
-    private func key(of row: PreparedStatement, from first: Int32) -> String {
-        let values = table.keyColumns.indices.map { offset in
+    func key(of row: PreparedStatement, from first: Int32) -> String {
+        let values = keyColumns.indices.map { offset in
             switch row.cell(first + Int32(offset)) {
             case .null: "NULL"
             case .integer(let number): "\(number)"

@@ -18,6 +18,10 @@ final class Catalog {
     /// How much no table takes, and whether that includes whole rows.
     var held = HeldTotals()
     var mayHaveHeldRows = false
+    /// False as long as there never was a tombstone with a `HashedKey`.
+    var mayHaveHashedKeys = false
+    /// A merge has brought one, and upkeep does not know yet.
+    var isSearchDue = false
     var heldLimit = HeldTotals.limit
     /// SQLite's own counter of schema changes, at the time of loading.
     let schemaVersion: Int64

@@ -214,6 +214,8 @@ enum CleanupKind: Int {
     case emptyTable = 0
     /// The clock records of a replicated table still have cells of columns that were dropped.
     case sweepClocks = 1
+    /// Rows of a replicated table may be those that tombstones with a `HashedKey` are of.
+    case findDeletedRows = 2
 }
 
 /// A table that was dropped, or a column of a table. Equal to every other spelling that SQLite takes for the same names.

@@ -187,6 +187,7 @@ extension Store {
                 switch kind {
                 case .emptyTable: try emptyTable(name)
                 case .sweepClocks: try sweepClocks(name, job: id, after: cursor)
+                case .findDeletedRows: try advance(id, to: try findDeletedRows(in: name, after: cursor, limit: Self.cleanedRows))
                 case nil: true
                 }
             if isDone { try connection.execute("DELETE FROM __patina_cleanup WHERE id = \(id)") }
@@ -238,7 +239,12 @@ extension Store {
             try update.bind(2, blob: record)
             try update.run()
         }
-        guard count == Self.cleanedRows, let last else { return true }
+        return try advance(job, to: count == Self.cleanedRows ? last : nil)
+    }
+
+    /// Notes behind what a job goes on. Returns true when there is no such place: the job is done.
+    private func advance(_ job: Int64, to last: Value?) throws(StoreError) -> Bool {
+        guard let last else { return true }
         let progress = try connection.prepareUncached("UPDATE __patina_cleanup SET cursor = ?2 WHERE id = ?1")
         try progress.bind(1, job)
         try progress.bind(2, last)

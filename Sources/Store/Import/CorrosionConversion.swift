@@ -1,0 +1,92 @@
+import PatinaProtocol
+
+/// Turns a copy of a database of Corrosion, which nobody else knows of, into one of ours. The rows stay where they are.
+struct CorrosionConversion {
+    /// The copy.
+    let path: String
+    let survey: CorrosionSurvey
+    let pace: TakeOverPace
+
+    /// What the copy keeps of pages.
+    private static let cacheKiB = 32 << 10
+    /// The row of `__patina_meta` with what `cluster set-id` has set.
+    private static let clusterKey = "cluster"
+
+    /// Leaves one file without a log, which has never been opened as far as it knows.
+    func run() throws(StoreError) {
+        var options = StoreOptions()
+        (options.identity, options.cacheKiB) = (survey.actor, Self.cacheKiB)
+        (options.takesOverCorrosion, options.reservesVersions) = (false, false)
+        let store = try Store(.file(path), options: options)
+        defer { store.close() }
+        let hasBuffered = try store.sparingMemory { () throws(StoreError) in
+            try change(store) { () throws(StoreError) in try convertClocks(store) }
+        }
+        try store.reloadMemory()
+        if hasBuffered {
+            var buffered = BufferedImport(store)
+            try buffered.run(pace)
+            try store.writePostponedRanges()
+        }
+        try change(store) { () throws(StoreError) in
+            try store.connection.dropAll(where: CorrosionTables.condition)
+            // The file that it ends up in is its first place: nobody is to take this one for that of a twin.
+            try store.connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(Twin.homeKey)', '\(Twin.homeFloorKey)')")
+            try Bookkeeping.writeMeta(store.connection, "generation", 0)
+            if survey.isUnclean, survey.actor != nil { try Bookkeeping.writeMeta(store.connection, Bookkeeping.restoredKey, 1) }
+        }
+        store.close()
+        pace.say("giving free pages back")
+        let file = try Connection.beside(.file(path))
+        defer { file.close() }
+        try file.execute("PRAGMA incremental_vacuum")
+        try file.execute("PRAGMA journal_mode = DELETE")
+    }
+
+    /// A transaction that changes the schema, and makes no version.
+    private func change<Result>(_ store: Store, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+        try store.write(changesMemory: true) { () throws(StoreError) in
+            store.context.setCapturing(false)
+            try ExactValues.unwatch(store.connection)
+            let result = try body()
+            try store.reloadCatalog()
+            store.context.setCapturing(true)
+            return result
+        }
+    }
+
+    /// Returns whether changes are buffered; their tables alone are left of Corrosion then.
+    private func convertClocks(_ store: Store) throws(StoreError) -> Bool {
+        let connection = store.connection
+        // Not the survey's: Corrosion may have written since.
+        let layout = try CorrosionLayout(connection, name: survey.path)
+        let books = try CorrosionBooks(layout, own: store.actor)
+        for writer in books.actors { _ = try store.sites.makeOrdinal(of: writer, connection) }
+        try connection.guardingLater { () throws(StoreError) in
+            for table in layout.tables { try store.makeReplicated(table.shape) }
+        }
+        try store.reloadCatalog()
+        var versions = try ImportedVersions(store, complete: books.complete)
+        for source in layout.tables {
+            guard let table = store.catalog.table(named: source.shape.name) else { preconditionFailure("it was made replicated") }
+            pace.begin("taking over table \(table.name)")
+            let counts = try CorrosionRows(layout: layout, table: source, sites: books.sites).read { (row) throws(StoreError) in
+                pace.advance()
+                try versions.add(row, to: table)
+            }
+            if counts.deletionsWithoutKey > 0 { try Bookkeeping.writeMeta(connection, HashedKey.metaKey, 1) }
+        }
+        try versions.finish(isUnclean: survey.isUnclean && survey.actor != nil, pace)
+        for (site, complete) in versions.complete.enumerated() {
+            for range in complete.ranges { try Bookkeeping.writeRange(connection, site: site, range) }
+        }
+        let head = versions.complete[store.ownSite].max ?? 0
+        try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(store.ownSite, head))
+        try Bookkeeping.writeMembers(connection, books.members, over: nil)
+        if let cluster = books.clusterID { try Bookkeeping.writeMeta(connection, Self.clusterKey, Int64(cluster)) }
+        let hasBuffered = try layout.has("__corro_buffered_changes") && books.partialVersions > 0
+        let kept = BufferedImport.tables.map(quotedText).joined(separator: ", ")
+        try connection.dropAll(where: "(\(CorrosionTables.condition)) AND tbl_name NOT IN (\(kept))")
+        return hasBuffered
+    }
+}

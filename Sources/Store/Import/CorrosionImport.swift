@@ -1,0 +1,200 @@
+import CSQLite
+import Glibc
+import PatinaProtocol
+
+/// Takes databases of Corrosion over with their history; `docs/existing-databases.md` says what is promised.
+///
+/// The work is done in a copy, `PATH.importing`, which takes the place of the database in one transaction, or gets its name, when it is
+/// whole. Whatever fails or is cut off before that leaves Corrosion's database as it was, and the next try begins anew.
+package enum CorrosionImport {
+    /// Where Corrosion's database is kept when its file is taken over.
+    package static func keptPath(of database: String) -> String { DatabaseFiles.resolved(database) + ".corrosion" }
+
+    /// Whether `run` would take the file over where it is.
+    package static func isInPlace(_ source: String, _ database: String) -> Bool { CopyFile.isSame(source, database) }
+
+    /// Says what taking a database over would do, and throws what it would be refused with. Changes neither the file nor its log.
+    ///
+    /// Not for a file that this process has open.
+    /// - Parameter database: where it would go; nil: not known.
+    package static func survey(_ source: String, to database: String?, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
+        let source = DatabaseFiles.resolved(source)
+        let connection = try openUntouched(source)
+        defer { connection.close() }
+        if let database, !isInPlace(source, database) { try checkFree(database) }
+        let survey = try CorrosionSurvey(connection, path: source, settings, TakeOverPace(settings.tell))
+        try checkRoom(for: survey, beside: database ?? source)
+        return survey
+    }
+
+    /// Makes `database` of `source`, which stays as it is; where both are one file, Corrosion's is kept as `keptPath(of:)`.
+    ///
+    /// Not for files that this process has open.
+    package static func run(_ source: String, to database: String, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
+        let (source, database) = (DatabaseFiles.resolved(source), DatabaseFiles.resolved(database))
+        let original = try openUntouched(source)
+        defer { original.close() }
+        let isInPlace = isInPlace(source, database)
+        if !isInPlace { try checkFree(database) }
+        let lock = try DatabaseLock(path: database)
+        defer {
+            DatabaseFiles.giveToFolder(isInPlace ? database + ".lock" : database)
+            withExtendedLifetime(lock) {}
+        }
+        if isInPlace {
+            original.close()
+            let connection = try Connection.beside(.file(source))
+            defer { connection.close() }
+            connection.leaveLog()
+            return try takeOver(connection, path: source, settings)
+        }
+        let pace = TakeOverPace(settings.tell)
+        let survey = try CorrosionSurvey(original, path: source, settings, pace)
+        try announce(survey, to: database, settings)
+        let copy = workingPath(of: database)
+        defer { removeWork(copy) }
+        try convert(original, survey, into: copy, pace)
+        try checkFree(database)
+        // A log without its database is of some other database.
+        try KeptFiles.moveLog(of: database)
+        try rename(copy, to: database)
+        return survey
+    }
+
+    /// Takes the database of a connection over where it is, which keeps its owner, its rights and its links.
+    static func takeOver(_ connection: Connection, path: String, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
+        let pace = TakeOverPace(settings.tell)
+        try checkAlone(connection, path)
+        let survey = try CorrosionSurvey(connection, path: path, settings, pace)
+        try announce(survey, to: path, settings)
+        let (copy, kept) = (workingPath(of: path), keptPath(of: path))
+        settings.tell("Corrosion cannot open the file afterwards; what it is now is kept as \(kept)")
+        let partial = kept + ".partial"
+        defer {
+            removeWork(copy)
+            CopyFile.remove(partial)
+        }
+        try convert(connection, survey, into: copy, pace)
+        try copyPages(of: connection, to: partial, like: path, pace)
+        try checkAlone(connection, path)
+        // That of an earlier take-over, or of one that was cut off just here: which, only its owner knows.
+        if CopyFile.size(kept) != nil { try rename(kept, to: KeptFiles.freeName(kept)) }
+        try rename(partial, to: kept)
+        DatabaseFiles.giveToFolder(kept)
+        let converted = try Connection(.file(copy), readOnly: true, userStatementLimit: 0)
+        defer { converted.close() }
+        try connection.execute("PRAGMA synchronous = FULL")
+        try PageCopy(from: converted, to: connection).run { pace.say("replacing the database: \($0.done) of \($0.total) pages") }
+        // Not needed: the next checkpoint does it as well.
+        try? connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+        return survey
+    }
+
+    // MARK: Steps
+
+    private static func announce(_ survey: CorrosionSurvey, to database: String, _ settings: TakeOverSettings) throws(StoreError) {
+        try checkRoom(for: survey, beside: database)
+        for sentence in survey.sentences { settings.tell(sentence) }
+    }
+
+    private static func checkRoom(for survey: CorrosionSurvey, beside database: String) throws(StoreError) {
+        var status = statvfs()
+        let folder = CopyFile.directory(of: database)
+        guard statvfs(folder, &status) == 0 else {
+            throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(folder).description, sql: nil)
+        }
+        let free = Int64(clamping: status.f_bavail) * Int64(clamping: status.f_frsize)
+        guard free >= survey.bytesNeeded else {
+            throw .tooLarge(
+                message: "\(survey.path): to take this database of Corrosion over needs \(survey.bytesNeeded) bytes in \(folder), where "
+                    + "\(free) are free; nothing was changed. Make room, or import it to another disk: patina import corrosion")
+        }
+    }
+
+    private static func convert(
+        _ source: Connection, _ survey: CorrosionSurvey, into copy: String, _ pace: TakeOverPace
+    ) throws(StoreError) {
+        try copyPages(of: source, to: copy, like: survey.path, pace)
+        try CorrosionConversion(path: copy, survey: survey, pace: pace).run()
+    }
+
+    /// Pages, because a VACUUM may give rows new rowids, by which cr-sqlite finds their clocks.
+    private static func copyPages(of source: Connection, to path: String, like original: String, _ pace: TakeOverPace) throws(StoreError) {
+        CopyFile.remove(path)
+        DatabaseFiles.make(path, like: original)
+        let copy = try Connection.beside(.file(path))
+        defer { copy.close() }
+        // Until it has its name nobody needs it.
+        try copy.execute("PRAGMA synchronous = OFF")
+        try PageCopy(from: source, to: copy).run { pace.say("copying to \(path): \($0.done) of \($0.total) pages") }
+    }
+
+    // MARK: Files
+
+    private static func workingPath(of database: String) -> String { database + ".importing" }
+
+    private static func removeWork(_ copy: String) {
+        CopyFile.remove(copy)
+        unlink(copy + ".lock")
+    }
+
+    private static func rename(_ path: String, to name: String) throws(StoreError) {
+        do { try CopyFile.rename(path, to: name, replacing: true) } catch {
+            throw .sqlite(code: SQLITE_CANTOPEN, message: error.description, sql: nil)
+        }
+    }
+
+    private static func checkFree(_ database: String) throws(StoreError) {
+        guard CopyFile.size(database) ?? 0 > 0 else { return }
+        throw .busy(message: "\(database): there is a database already; move it away, or name another one with --db-path")
+    }
+
+    /// Corrosion would lose its tables while it runs, and cannot be told from a program that only reads.
+    private static func checkAlone(_ connection: Connection, _ path: String) throws(StoreError) {
+        guard let process = connection.databaseDescriptor.flatMap(otherUser) else { return }
+        throw .busy(
+            message: "\(path): this database of Corrosion is not taken over while another process has it open"
+                + "\(process > 0 ? " (pid \(process))" : ""); nothing was changed. Stop Corrosion and whatever reads the file"
+        )
+    }
+
+    /// A process that holds SQLite's shared lock, as each does for as long as it has a database with a log open; 0 for one of another
+    /// container.
+    private static func otherUser(_ descriptor: CInt) -> pid_t? {
+        // SHARED_FIRST and SHARED_SIZE of SQLite's file format.
+        var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 0x4000_0002, l_len: 510, l_pid: 0)
+        return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK) ? lock.l_pid : nil
+    }
+
+    /// Opens a database of Corrosion so that no file is made or written. An ordinary reader would make the log and rebuild its index.
+    private static func openUntouched(_ path: String) throws(StoreError) -> Connection {
+        var facts = stat()
+        guard stat(path, &facts) != 0 || facts.st_mode & S_IFMT == S_IFREG else {
+            throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): this is no file; name the one that Corrosion's db.path names", sql: nil)
+        }
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(path).description, sql: nil) }
+        let isInUse = otherUser(descriptor) != nil
+        close(descriptor)
+        let connection: Connection
+        if isInUse || CopyFile.size(path + "-journal") ?? 0 > 0 {
+            connection = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
+            sqlite3_busy_timeout(connection.handle, Backup.busyMilliseconds)
+        } else if CopyFile.size(path + "-wal") ?? 0 > 0, CopyFile.size(path) ?? 0 > 0 {
+            // Without locks and all alone, SQLite keeps the index of the log in memory.
+            connection = try Connection(.virtual(vfs: "unix-none", path: path), readOnly: true, userStatementLimit: 0)
+            connection.leaveLog()
+            try connection.execute("PRAGMA locking_mode = EXCLUSIVE")
+        } else {
+            connection = try Connection(.immutable(path), readOnly: true, userStatementLimit: 0)
+        }
+        switch try DatabaseOrigin(connection) {
+        case .corrosion: return connection
+        case .patina: throw .corrupt(message: "\(path): this is a database of Patina already; there is nothing to import")
+        case .new, .other:
+            throw .corrupt(
+                message: "\(path): this is no database of Corrosion: it lacks the table crsql_master or crsql_site_id. An agent takes "
+                    + "the tables of any SQLite database that db.path names, when its schema declares them")
+        }
+    }
+}

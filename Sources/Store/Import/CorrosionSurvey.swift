@@ -1,0 +1,105 @@
+import PatinaProtocol
+
+/// What is in a database of Corrosion, and so what taking it over does. Comes of reading every row and clock as that will.
+package struct CorrosionSurvey: Sendable {
+    package struct TableCounts: Hashable, Sendable {
+        package let name: String
+        package var rows = 0
+        package var deletions = 0
+        /// Of the deletions those of whose key a hash alone is left.
+        package var deletionsWithoutKey = 0
+        /// Of the rows those that cr-sqlite would never have sent to anybody.
+        package var rowsWithoutClock = 0
+        /// Rows that cr-sqlite takes for present, and that are not.
+        package var clocksWithoutRow = 0
+    }
+
+    package let path: String
+    package let bytes: Int64
+    /// Of cr-sqlite: `0.17.0`.
+    package let release: String
+    /// 1: `T__crsql_clock`; 2: `T__crsql_v2_clock`.
+    package let layout: Int
+    /// Nil for a backup of Corrosion: the node takes a new one.
+    package let actor: ActorID?
+    /// False for files of before cr-sqlite 0.17: all rows and deletions become new versions of this node, with their column versions.
+    package let keepsVersions: Bool
+    /// Corrosion has left a log, so peers may have versions of this node that the file lacks: its numbers go on from the clock.
+    package let isUnclean: Bool
+    package private(set) var tables: [TableCounts] = []
+    /// The highest version of each actor that has one, in the order of cr-sqlite's ordinals.
+    package private(set) var heads: [(actor: ActorID, version: UInt64)] = []
+    /// Versions below the heads that are not merged here, the partial ones included.
+    package private(set) var missingVersions: UInt64 = 0
+    package let partialVersions: Int
+    package let members: Int
+    package let clusterID: UInt16?
+
+    /// Free bytes that the work needs beside the database: for a copy to work in and its log, then for the copy that is kept.
+    package var bytesNeeded: Int64 { 2 * bytes }
+
+    /// - Throws: `StoreError.corrupt` with why the database is not taken over; the errors of a schema that does not fit its tables.
+    init(_ connection: Connection, path: String, _ settings: TakeOverSettings, _ pace: TakeOverPace) throws(StoreError) {
+        try connection.execute("BEGIN")
+        defer { connection.rollBack() }
+        let found = try CorrosionLayout(connection, name: path)
+        let books = try CorrosionBooks(found, own: found.own ?? ActorID(high: 0, low: 0))
+        self.path = path
+        bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
+        (release, layout, actor, keepsVersions) = (found.release, found.writeVersion == 3 ? 2 : 1, found.own, found.hasVersions)
+        isUnclean = CopyFile.size(path + "-wal") ?? 0 > 0
+        (partialVersions, members, clusterID) = (books.partialVersions, books.members.count, books.clusterID)
+        // Or else the agent would take the database over, and then not start.
+        for declared in try SchemaScript(settings.schema).tables {
+            guard let present = found.tables.first(where: { folded($0.shape.name) == folded(declared.shape.name) }) else { continue }
+            _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
+        }
+        var complete = books.complete
+        for table in found.tables {
+            pace.begin("checking table \(table.shape.name)")
+            tables.append(
+                try CorrosionRows(layout: found, table: table, sites: books.sites).read { (row) throws(StoreError) in
+                    pace.advance()
+                    for mark in row.marks where mark.version > 0 && !complete[mark.site].contains(mark.version) {
+                        complete[mark.site].insert(mark.version)
+                    }
+                })
+        }
+        for (site, writer) in books.actors.enumerated() {
+            let head = max(books.heads[site], complete[site].max ?? 0)
+            guard head > 0 else { continue }
+            heads.append((writer, head))
+            if site > 0 { missingVersions += complete[site].gaps(in: 1...head).ranges.reduce(0) { $0 + UInt64($1.count) } }
+        }
+    }
+
+    /// For people: what is there, and what becomes of it.
+    package var sentences: [String] {
+        var lines = ["\(path) is a database of Corrosion (cr-sqlite \(release), layout \(layout)) of \(bytes) bytes"]
+        for table in tables {
+            var line = "table \(table.name): \(Self.count(table.rows, "row")) and \(Self.count(table.deletions, "deletion")) are kept"
+            if table.deletionsWithoutKey > 0 { line += "; known by a hash of the key alone: \(table.deletionsWithoutKey)" }
+            if table.rowsWithoutClock > 0 { line += "; rows without a clock, which are sent to the others now: \(table.rowsWithoutClock)" }
+            if table.clocksWithoutRow > 0 { line += "; clocks without a row, which are left out: \(table.clocksWithoutRow)" }
+            lines.append(line)
+        }
+        lines.append(
+            actor.map { "the node stays the actor \($0)" } ?? "it is a backup without an actor of its own: the node takes a new one")
+        if keepsVersions {
+            lines.append(
+                "who wrote each cell is kept, with the versions of \(Self.count(heads.count, "actor")); versions that are asked of other "
+                    + "nodes: \(missingVersions), of which pieces are here: \(partialVersions)")
+        } else {
+            lines.append("it does not say which versions of other nodes it has: who wins is kept, and all is sent to the others once")
+        }
+        if isUnclean, actor != nil {
+            lines.append(
+                "Corrosion was not stopped cleanly, or still runs: peers may have versions of this node that the file lacks, so its "
+                    + "numbers go on far above them. Nothing that Corrosion writes from now on is taken over")
+        }
+        lines.append("\(Self.count(members, "member")) remembered; cluster id \(clusterID.map { "\($0)" } ?? "as configured")")
+        return lines
+    }
+
+    private static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
+}

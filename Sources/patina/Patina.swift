@@ -18,7 +18,7 @@ struct Patina: ParsableCommand {
         version: Version.current,
         subcommands: [
             AgentCommand.self, Query.self, Execute.self, FeedCommand.self, TemplateCommand.self, ServiceCommand.self, ConsulCommand.self,
-            ConfigCommand.self, TableCommand.self,
+            ConfigCommand.self, TableCommand.self, ImportCommand.self,
             Cluster.self, Reload.self, BackupCommand.self, RestoreCommand.self, TLS.self, Db.self, SchemaCommand.self, Sim.self,
             Live.self, Compare.self, Dev.self,
         ])

@@ -1,0 +1,98 @@
+import Glibc
+import PatinaAgent
+import PatinaCommandLine
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+
+struct ImportCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import", abstract: "Takes over the database of another program.", subcommands: [ImportCorrosion.self])
+}
+
+struct ImportCorrosion: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "corrosion",
+        abstract: "Makes this host's database of one of Corrosion, with who wrote what and what was deleted.",
+        discussion: """
+            The rows, their clocks, the deletions, the actor id, the versions of all actors, buffered changes, members and the cluster \
+            id go to the configuration's db.path, where there must be no database yet. PATH and its log stay as they are. Stop Corrosion \
+            first: what it writes later is not taken over. An agent does the same by itself when db.path is a database of Corrosion; so \
+            does this command then, and keeps what the file was as PATH.corrosion.
+
+            With --dry-run every row and clock is read, and nothing is written; Corrosion may run. It needs no configuration; where there \
+            is one, its schema files are compared with the tables.
+
+            Exit codes: 0 the database was, or would be, taken over; 1 it is refused, and nothing was changed.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(help: ArgumentHelp("Corrosion's database.", valueName: "path"))
+    var path: String
+
+    @Flag(help: "Say what would happen, and change nothing.")
+    var dryRun = false
+
+    @OptionGroup var output: JSONOption
+
+    func run() throws {
+        let lacksConfiguration = global.configurationPath == AgentConfiguration.defaultFile && access(global.configurationPath, F_OK) != 0
+        let configured = lacksConfiguration && (dryRun || global.dbPath != nil) ? nil : try global.configuration().database
+        let database = configured?.path ?? global.dbPath
+        let isTold = !dryRun && !output.json
+        let survey: CorrosionSurvey
+        do {
+            let settings = TakeOverSettings(
+                schema: try SchemaFiles.load(configured?.schemaPaths ?? []), allowsDestruction: configured?.allowDestructiveSchema ?? false
+            ) { sentence in
+                guard isTold else { return ProgressLine.show(sentence) }
+                Output.record(sentence)
+                Output.flush()
+            }
+            defer { ProgressLine.clear() }
+            if let database, !dryRun {
+                survey = try CorrosionImport.run(path, to: database, settings)
+            } else {
+                survey = try CorrosionImport.survey(path, to: database, settings)
+            }
+        } catch {
+            throw Failure("\(error)")
+        }
+        let kept = database.flatMap { CorrosionImport.isInPlace(path, $0) ? CorrosionImport.keptPath(of: $0) : nil }
+        if output.json { output.print(members(of: survey, database, kept)) } else { show(survey, database, kept) }
+        Output.flush()
+    }
+
+    private func show(_ survey: CorrosionSurvey, _ database: String?, _ kept: String?) {
+        guard dryRun else { return Output.record("\(database ?? path): imported; Corrosion's database is \(kept ?? path)") }
+        for sentence in survey.sentences { Output.record(sentence) }
+        if let database, kept == nil {
+            Output.record("it would be imported to \(database), and stay as it is itself")
+        } else {
+            Output.record("an agent takes it over where it is, and keeps what it is now as \(CorrosionImport.keptPath(of: path))")
+        }
+        Output.record("that needs \(survey.bytesNeeded) free bytes; nothing was changed")
+    }
+
+    private func members(of survey: CorrosionSurvey, _ database: String?, _ kept: String?) -> [(String, JSONValue)] {
+        func number(_ value: Int) -> JSONValue { .integer(Int64(value)) }
+        func text(_ value: String?) -> JSONValue { value.map { .string($0) } ?? .null }
+        let tables = survey.tables.map { table in
+            JSONValue.members(
+                ("name", .string(table.name)), ("rows", number(table.rows)), ("deletions", number(table.deletions)),
+                ("deletions_without_key", number(table.deletionsWithoutKey)), ("rows_without_clock", number(table.rowsWithoutClock)),
+                ("clocks_without_row", number(table.clocksWithoutRow)))
+        }
+        let heads = survey.heads.map { JSONValue.Member($0.actor.description, .unsigned($0.version)) }
+        return [
+            ("path", .string(survey.path)), ("dry_run", .boolean(dryRun)), ("database", text(database)), ("kept", text(kept)),
+            ("bytes", .integer(survey.bytes)), ("bytes_needed", .integer(survey.bytesNeeded)), ("cr_sqlite", .string(survey.release)),
+            ("layout", number(survey.layout)), ("actor_id", text(survey.actor?.description)),
+            ("cluster_id", survey.clusterID.map { number(Int($0)) } ?? .null), ("stopped_cleanly", .boolean(!survey.isUnclean)),
+            ("keeps_versions", .boolean(survey.keepsVersions)), ("heads", .object(heads)),
+            ("missing_versions", .unsigned(survey.missingVersions)), ("partial_versions", number(survey.partialVersions)),
+            ("members", number(survey.members)), ("tables", .array(tables)),
+        ]
+    }
+}

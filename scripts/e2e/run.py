@@ -37,6 +37,7 @@ import exhaustion  # noqa: E402
 import files  # noqa: E402
 import health  # noqa: E402
 import live  # noqa: E402
+import migrating  # noqa: E402
 import misfortunes  # noqa: E402
 import pauses  # noqa: E402
 import proxies  # noqa: E402
@@ -62,6 +63,7 @@ import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
+    migrating,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
@@ -146,6 +148,8 @@ def main():
     arguments = parser.parse_args()
 
     chosen = [(name, function) for name, function in tests() if not arguments.names or any(part in name for part in arguments.names)]
+    if not arguments.names and not arguments.list:
+        chosen = [(name, function) for name, function in chosen if not getattr(function, "only_by_name", False)]
     if arguments.list:
         for name, function in chosen:
             print(f"{name:45} {inspect.getdoc(function).splitlines()[0]}")

@@ -42,6 +42,31 @@ static inline sqlite3_destructor_type patina_sqlite3_transient(void) { return SQ
 // Declared under a macro of GNU's that Swift does not set. Takes the sum of both lengths, not their product.
 extern void *memmem(const void *text, size_t length, const void *part, size_t part_length);
 
+// How SQLite 3.38 to 3.44 describe a function of their own. The interface has no way to call one that a program has defined anew.
+typedef struct patina_sqlite3_function {
+    signed char count;
+    unsigned flags;
+    void *user_data;
+    void *next;
+    void (*call)(sqlite3_context *, int, sqlite3_value **);
+    void (*finish)(sqlite3_context *);
+    void (*value)(sqlite3_context *);
+    void (*inverse)(sqlite3_context *, int, sqlite3_value **);
+    const char *name;
+} patina_sqlite3_function;
+
+// No part of the interface either. Debian's library shows it; with others it is null.
+extern patina_sqlite3_function *sqlite3FindFunction(sqlite3 *, const char *, int, unsigned char, unsigned char) __attribute__((weak));
+
+// SQLite's own function, of a connection that has not defined it anew. All zero with other versions, and where it is not as expected.
+static inline patina_sqlite3_function patina_sqlite3_own_function(sqlite3 *db, const char *name, int count) {
+    patina_sqlite3_function none = {0};
+    int version = sqlite3_libversion_number();
+    if (version < 3038000 || version >= 3045000 || !sqlite3FindFunction) return none;
+    patina_sqlite3_function *found = sqlite3FindFunction(db, name, count, SQLITE_UTF8, 0);
+    return found && found->count == count && sqlite3_stricmp(found->name, name) == 0 ? *found : none;
+}
+
 // Pieces of memory of so many bytes and more go back to the system as soon as they are freed. 1 where the C library can do that.
 static inline int patina_return_large_memory(int bytes) {
 #ifdef __GLIBC__

@@ -62,6 +62,11 @@ public final class Interrupter: Sendable {
     /// True when the statement that is watched is to end. For the connection's thread.
     var endsStatement: Bool { countBefore.map { $0 != interruptions || isOver?() ?? false } ?? false }
 
+    /// `endsStatement` of the statement that this thread runs.
+    static var endsStatementOfThread: Bool {
+        pthread_getspecific(ofThread).map { Unmanaged<Interrupter>.fromOpaque($0).takeUnretainedValue().endsStatement } ?? false
+    }
+
     /// Whether the statement that this thread runs may have a piece of memory of this size.
     static func admits(_ bytes: Int) -> Bool {
         guard bytes > shortText, let found = pthread_getspecific(ofThread) else { return true }

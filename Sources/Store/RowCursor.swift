@@ -64,6 +64,7 @@ public final class RowCursor {
             }
             try begin(statement)
         } catch {
+            if compilations != nil, error.isOfLateFunctions { return try nextCells() }
             finish()
             throw error
         }

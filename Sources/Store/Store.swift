@@ -154,6 +154,7 @@ public final class Store {
         context.recorder = options.feed.map { ChangeRecorder($0) }
         clock = HybridClock()
         context.schemaChanged(catalog)
+        showNextVersion()
         guard !isEmpty else {
             upkeepState = .nothing
             return

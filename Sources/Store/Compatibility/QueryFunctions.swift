@@ -5,6 +5,7 @@ import PatinaProtocol
 /// The functions that users of Corrosion know, and those in the place of SQLite's, for the connection that writes and for those that read.
 enum QueryFunctions {
     static func install(on connection: Connection) throws(StoreError) {
+        try connection.readJSONB()
         try LinearFunctions.install(on: connection)
         try BoundedFunction.install(on: connection)
         let context = Unmanaged.passUnretained(connection).toOpaque()
@@ -29,9 +30,26 @@ enum QueryFunctions {
                 return .integer(selector.isContained(in: object) ? 1 : 0)
             }
         }
-        try DateFunctions.install(on: connection)
         for table in [SeriesTable(), UnnestTable(name: "unnest"), UnnestTable(name: "corro_unnest")] as [any ComputedTable] {
             try ComputedTableModule.add(table, to: connection.handle)
+        }
+    }
+
+    /// In cr-sqlite the first one also uses the number up; here only a transaction that changes something does.
+    static let nextVersionFunctions = ["crsql_next_db_version", "crsql_peek_next_db_version"]
+
+    /// Does nothing but for the connection that writes. False when there is no memory.
+    static func installNextVersion(on connection: Connection) -> Bool {
+        guard connection.nextVersion != nil else { return true }
+        let body: Function = { call, _, _ in
+            QueryFunctions.answer(call) { (connection) throws(StoreError) in
+                guard let next = connection.nextVersion else { return .null }
+                return .integer(Int64(clamping: try next()))
+            }
+        }
+        let context = Unmanaged.passUnretained(connection).toOpaque()
+        return nextVersionFunctions.allSatisfy {
+            sqlite3_create_function_v2(connection.handle, $0, 0, SQLITE_UTF8, context, body, nil, nil, nil) == SQLITE_OK
         }
     }
 

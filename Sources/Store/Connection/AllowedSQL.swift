@@ -37,7 +37,8 @@ package enum AllowedSQL {
         "bm25", "fts5_source_id", "highlight", "matchinfo", "offsets", "snippet",
         // Ours.
         "corro_json_contains", "crsql_db_version", "crsql_site_id", DateCalls.formatFunction, DateCalls.modifierFunction,
-        DateCalls.resultFunction,
+        DateCalls.resultFunction, CalendarFunctions.floorFunction, CalendarFunctions.partFunction, NewerFunctions.textFunction,
+        NewerFunctions.validFunction, "crsql_next_db_version", "crsql_peek_next_db_version",
     ]
 
     /// Those that Debian's SQLite has and nobody may call, and why.

@@ -68,6 +68,11 @@ final class BoundedFunction {
 
     private func answer(_ call: OpaquePointer?, _ arguments: UnsafeBufferPointer<OpaquePointer?>) {
         if interrupter.endsStatement { return sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
+        if work == .members, JSONBReaders.areNeeded, arguments.contains(where: { JSONBReaders.isJSONB($0) }) {
+            return CallFailure.reporting(to: call) { () throws(CallFailure) in
+                try JSONBFunctions.answer(call, arguments, as: .patch, encodes: false)
+            }
+        }
         if let refusal = refusal(arguments) { return sqlite3_result_error(call, refusal, -1) }
         do throws(StoreError) {
             let statement = try prepared(Int32(arguments.count), for: call)
@@ -90,9 +95,13 @@ final class BoundedFunction {
             if FormatWork.letters(arguments, limit: Self.letters) <= Self.letters { return nil }
             return "\(name)() takes too long: write less at once (%c repeats letters at most \(Self.letters) times)"
         }
-        let (size, steps) = (Int(sqlite3_value_bytes(arguments[0])), factor(arguments[1]))
+        let size = Int(sqlite3_value_bytes(arguments[0]))
+        return Self.refusal(of: name, bytes: size, times: factor(arguments[1]), work == .members ? "members" : "characters")
+    }
+
+    /// Why it takes too long to go through so many bytes once for each of some others; nil when it does not.
+    static func refusal(of name: String, bytes size: Int, times steps: Int, _ others: String) -> String? {
         if !size.multipliedReportingOverflow(by: steps).overflow, size * steps <= Self.steps { return nil }
-        let others = work == .members ? "members" : "characters"
         return "\(name)() of \(size) bytes and \(steps) \(others) takes too long: make several of it"
     }
 

@@ -23,6 +23,10 @@ package final class Connection {
     var mayHaveTemporaryTriggers = false
     /// Tables that get their guards later, all at once; nil: each gets them at once.
     var unguarded: [String]?
+    /// It has `NewerFunctions`, and `JSONBReaders`.
+    var (hasNewerFunctions, readsJSONB) = (false, false)
+    /// The version that the open transaction becomes; nil for connections that run none of clients.
+    var nextVersion: (() throws(StoreError) -> UInt64)?
     let interrupter: Interrupter
     private var isClosed = false
 
@@ -139,7 +143,13 @@ package final class Connection {
     }
 
     /// Runs a statement of ours that has no parameters and is not worth keeping.
-    package func execute(_ sql: String) throws(StoreError) { try prepareUncached(sql).run() }
+    package func execute(_ sql: String) throws(StoreError) {
+        do { try prepareUncached(sql).run() } catch {
+            // VACUUM compiles the schema while it runs.
+            guard error.isOfLateFunctions else { throw error }
+            try prepareUncached(sql).run()
+        }
+    }
 
     /// A statement of a user, from the cache or compiled. Give it back with `recycle` when it has been reset.
     func userStatement(_ sql: String) throws(StoreError) -> PreparedStatement {
@@ -165,12 +175,16 @@ package final class Connection {
 
     private func prepareForClient(_ sql: String) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
         do throws(StoreError) {
-            if DateCalls.mayBe(in: sql), let calls = try DateCalls(Array(sql.utf8)) {
+            if DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)) {
                 // What SQLite does not take is judged as it was written.
                 if let (statement, rest) = try? prepare(String(decoding: calls.text, as: UTF8.self), persistent: true) {
                     statement?.dateCalls = calls.changes
                     return (statement, rest)
                 }
+                let written = try prepare(sql, persistent: true)
+                // There SQLite would say NULL to a modifier that it does not know.
+                _ = try DateCalls(Array(sql.utf8))
+                return written
             }
             return try prepare(sql, persistent: true)
         } catch {
@@ -201,7 +215,10 @@ package final class Connection {
                 return code
             }
         }
-        guard code == SQLITE_OK else { throw error(code, sql: sql) }
+        guard code == SQLITE_OK else {
+            if let error = compileError(code, text: Array(sql.utf8), sql: sql) { throw error }
+            return try prepare(sql, persistent: persistent)
+        }
         return (statement.map { PreparedStatement($0, self) }, rest)
     }
 
@@ -218,7 +235,10 @@ package final class Connection {
             if let tail { end = tail - text }
             return code
         }
-        guard code == SQLITE_OK else { throw error(code, sql: nil) }
+        guard code == SQLITE_OK else {
+            if let error = compileError(code, text: Array(script[offset...]), sql: nil) { throw error }
+            return try prepareNext(script, from: offset)
+        }
         return (statement.map { PreparedStatement($0, self) }, end)
     }
 
@@ -356,78 +376,6 @@ enum FrequentStatement: Int, CaseIterable {
         case .versionsInRange:
             "SELECT id, timestamp, last_sequence, keys FROM __patina_versions WHERE id BETWEEN ?1 AND ?2 ORDER BY id DESC"
         }
-    }
-}
-
-/// The statements of users that ran last, up to a limit. Few enough to be searched one by one.
-///
-/// Their memory is bounded, too: a compiled statement takes 10 to 40 times what its text does. One whose text is long has its values in
-/// it, and will hardly come again.
-struct StatementCache {
-    static let longestText = 16 << 10
-    /// Bytes of all of them: has room for a hundred INSERTs or UPDATEs of 200 columns, or as many queries of 60.
-    static let allBytes = 4 << 20
-
-    private struct Entry {
-        let sql: String
-        /// Of the text, so that only one that is equal is compared with it.
-        let hash: UInt64
-        let statement: PreparedStatement
-    }
-
-    let limit: Int
-    /// The one that ran last, apart from the others: most often it runs again.
-    private var newest: (sql: String, statement: PreparedStatement)?
-    /// The others; the one that ran last is at the end.
-    private var statements: [Entry] = []
-    /// Of all of them.
-    private(set) var bytes = 0
-
-    init(limit: Int) { self.limit = limit }
-
-    private static func hash(_ sql: String) -> UInt64 {
-        sql.utf8.withContiguousStorageIfAvailable { keyHash(UnsafeRawBufferPointer($0)) } ?? UInt64(sql.utf8.count)
-    }
-
-    /// Texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
-    private static func haveSameBytes(_ left: String, _ right: String) -> Bool {
-        var (left, right) = (left, right)
-        return left.withUTF8 { left in
-            right.withUTF8 { right in
-                guard left.count == right.count, let one = left.baseAddress, let other = right.baseAddress else { return false }
-                return one == other || memcmp(one, other, left.count) == 0
-            }
-        }
-    }
-
-    /// Takes a statement out, so that a cursor that is still open never shares it.
-    mutating func take(_ sql: String) -> PreparedStatement? {
-        if let last = newest, Self.haveSameBytes(last.sql, sql) {
-            newest = nil
-            bytes -= last.statement.bytes
-            return last.statement
-        }
-        let hash = Self.hash(sql)
-        guard let index = statements.lastIndex(where: { $0.hash == hash && $0.sql == sql }) else { return nil }
-        bytes -= statements[index].statement.bytes
-        return statements.remove(at: index).statement
-    }
-
-    mutating func put(_ statement: PreparedStatement, _ sql: String) {
-        guard limit > 0, sql.utf8.count <= Self.longestText else { return }
-        if let last = newest { statements.append(Entry(sql: last.sql, hash: Self.hash(last.sql), statement: last.statement)) }
-        bytes += statement.bytes
-        while let oldest = statements.first, statements.count >= limit || bytes > Self.allBytes {
-            bytes -= oldest.statement.bytes
-            statements.removeFirst()
-        }
-        newest = (sql, statement)
-    }
-
-    mutating func removeAll() {
-        newest = nil
-        statements.removeAll()
-        bytes = 0
     }
 }
 

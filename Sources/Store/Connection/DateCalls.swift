@@ -57,7 +57,7 @@ struct DateCalls {
         var order: Int
     }
 
-    private static let functions: Set<String> = ["date", "time", "datetime", "julianday", "unixepoch", "strftime"]
+    static let functions: Set<String> = ["date", "time", "datetime", "julianday", "unixepoch", "strftime"]
 
     private let source: [UInt8]
     private let scanner: SQLScanner
@@ -85,15 +85,18 @@ struct DateCalls {
         sql.utf8.withContiguousStorageIfAvailable { mayCall(UnsafeRawBufferPointer($0)) } ?? true
     }
 
-    /// Looks for a parenthesis behind the end of such a name, or behind quotes or a comment.
-    private static func mayCall(_ text: UnsafeRawBufferPointer) -> Bool {
+    /// Looks for a parenthesis behind a comment, or behind the end of such a name or one of `NewerCalls`, in quotes or not.
+    static func mayCall(_ text: UnsafeRawBufferPointer) -> Bool {
         for place in text.indices where text[place] == UInt8(ascii: "(") {
             var end = place
             while end > 0, text[end - 1] <= 32 { end -= 1 }
-            guard end >= 4 else { continue }
-            if [UInt8(ascii: "\""), UInt8(ascii: "`"), UInt8(ascii: "]"), UInt8(ascii: "/")].contains(text[end - 1]) { return true }
+            guard end > 4 else { continue }
+            if text[end - 1].equals("/") { return true }
+            if text[end - 1].equals("\"") || text[end - 1].equals("`") || text[end - 1].equals("]") { end -= 1 }
             switch (text[end - 4] | 32, text[end - 3] | 32, text[end - 2] | 32, text[end - 1] | 32) {
             case (0x64, 0x61, 0x74, 0x65), (0x74, 0x69, 0x6D, 0x65), (0x6E, 0x64, 0x61, 0x79), (0x70, 0x6F, 0x63, 0x68): return true
+            case (_, _, 0x69, 0x66), (0x64, 0x69, 0x66, 0x66), (0x65, 0x61, 0x63, 0x68), (0x74, 0x72, 0x65, 0x65), (0x61, 0x6C, 0x69, 0x64):
+                return true
             default: continue
             }
         }
@@ -123,7 +126,7 @@ struct DateCalls {
                 if var call = open.popLast() ?? nil {
                     calls -= 1
                     call.endArgument()
-                    if !isList(behind: scanner) { try rewrite(call, end: token.range.upperBound) }
+                    if !Self.isList(behind: scanner) { try rewrite(call, end: token.range.upperBound) }
                     if calls == 0 { finish(outermost..<token.range.upperBound, &copied) }
                 }
                 if !open.isEmpty { open[open.count - 1]?.take(token) }
@@ -141,14 +144,18 @@ struct DateCalls {
         guard name.kind == .word || name.kind == .quotedName else { return nil }
         let function = folded(scanner.name(of: name))
         guard Self.functions.contains(function) else { return nil }
-        // A table of that name, with its columns.
-        if let before, ["INTO", ".", "TABLE", "EXISTS", "ON", "REFERENCES"].contains(scanner.text(of: before)) { return nil }
+        if let before, Self.namesTable(scanner.text(of: before), isSchema: isSchema) { return nil }
         return Call(function: function, name: name.range)
     }
 
+    /// True when a name and a parenthesis behind this word are a table with its columns. Behind the ON of a join they are a call.
+    static func namesTable(_ word: String, isSchema: Bool) -> Bool {
+        ["INTO", ".", "TABLE", "EXISTS", "REFERENCES"].contains(word) || (isSchema && word == "ON")
+    }
+
     /// True for `WITH date (a, b) AS (SELECT …`.
-    private func isList(behind position: SQLScanner) -> Bool {
-        var following = position
+    static func isList(behind scanner: SQLScanner) -> Bool {
+        var following = scanner
         guard let first = following.next(), first.kind == .word, scanner.text(of: first) == "AS", let second = following.next() else {
             return false
         }
@@ -301,6 +308,9 @@ struct DateModifiers {
 
     func unknown(_ modifier: String) -> String {
         let shown = modifier.utf8.count > 60 ? modifier.prefix(50) + "…" : modifier[...]
+        if folded(modifier) == "floor" || CalendarShift(modifier)?.rest.isEmpty == false {
+            return "SQLite \(versionText) does not know the date modifier '\(shown)' as a value: write it into the statement, in quotes"
+        }
         return "SQLite \(versionText) does not know the date modifier '\(shown)': "
             + "there are '+1 day', 'start of month', 'weekday 0', 'unixepoch', 'subsec' and others"
     }

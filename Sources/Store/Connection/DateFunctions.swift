@@ -46,7 +46,11 @@ final class DateFunctions {
             if mayShow { showsFractions = true }
             return sqlite3_result_text(call, "+0 days", -1, patina_sqlite3_transient())
         }
-        guard modifiers.know(modifier) else { return sqlite3_result_error(call, modifiers.unknown(modifier), -1) }
+        guard modifiers.know(modifier) else {
+            // It is what SQLite does by itself.
+            if folded(modifier) == "ceiling" { return sqlite3_result_text(call, "+0 days", -1, patina_sqlite3_transient()) }
+            return sqlite3_result_error(call, modifiers.unknown(modifier), -1)
+        }
         sqlite3_result_value(call, argument)
     }
 

@@ -141,7 +141,7 @@ package final class PreparedStatement {
             sqlite3_reset(handle)
             return false
         }
-        let error = connection.error(code, sql: sql)
+        let error = runError(code)
         sqlite3_reset(handle)
         throw error
     }

@@ -161,7 +161,7 @@ package final class EvaluationConnection {
     /// The functions that make one value of many rows, in lower case.
     package func aggregates() throws(StoreError) -> Set<String> {
         let statement = try connection.prepareUncached("SELECT lower(name) FROM pragma_function_list WHERE type <> 's'")
-        var result: Set<String> = ["min", "max"]
+        var result: Set<String> = Set(["min", "max"] + NewerFunctions.aggregates)
         while try statement.step() { result.insert(statement.text(0)) }
         return result
     }
@@ -207,7 +207,7 @@ package final class EvaluationConnection {
 
     /// Compiles a followed query, or a part of it, as `examine` does.
     package func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
-        guard DateCalls.mayBe(in: sql), let calls = try DateCalls(Array(sql.utf8)),
+        guard DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)),
             let statement = try? connection.prepareUncached(String(decoding: calls.text, as: UTF8.self))
         else { return try connection.prepareUncached(sql) }
         return statement

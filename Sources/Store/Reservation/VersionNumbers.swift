@@ -29,6 +29,15 @@ struct VersionNumbers {
     /// Called in a write transaction, right before its COMMIT. Costs a comparison; once in `VersionReservation.block` versions a small
     /// synced write. Throws when that fails.
     mutating func next(heard: UInt64, wall: @autoclosure () -> Int64) throws(StoreError) -> UInt64 {
+        let version = try upcoming(heard: heard, wall: wall())
+        try reserve(version)
+        lastTaken = version
+        return version
+    }
+
+    /// What `next` gives within the same transaction. The number is not used up.
+    @inline(__always)
+    mutating func upcoming(heard: UInt64, wall: @autoclosure () -> Int64) throws(StoreError) -> UInt64 {
         if heard > max(floor, lastTaken) {
             // Peers have a version of ours that is new to us. Whoever made it may be a copy of this database that still runs, and goes on
             // from there, too.
@@ -36,8 +45,6 @@ struct VersionNumbers {
         }
         let version = max(floor, heard) + 1
         guard version <= Bookkeeping.lastVersion else { throw .tooLarge(message: "the actor's version numbers are used up") }
-        try reserve(version)
-        lastTaken = version
         return version
     }
 
@@ -73,4 +80,13 @@ struct VersionNumbers {
 
 extension Store {
     func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
+
+    /// Lets transactions ask which version they become.
+    func showNextVersion() {
+        connection.nextVersion = { [unowned self] () throws(StoreError) in
+            try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
+        }
+        // The schema may have asked for the others.
+        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
+    }
 }

@@ -75,6 +75,8 @@ extension Store {
     private func apply(_ plan: SchemaPlan, _ script: SchemaScript, _ current: inout Int) throws(StoreError) -> SchemaReport {
         var report = SchemaReport()
         let adopted = plan.tables.filter(\.isAdopted)
+        // ALTER TABLE looks at the rows with expressions that it compiles while it runs.
+        if plan.tables.contains(where: { $0.change != nil }) { connection.addNewerFunctions() }
         report.adoption = try write(changesMemory: true) { () throws(StoreError) in
             // Records are about the columns as they were, and so are triggers.
             try clocks.fold()

@@ -21,7 +21,8 @@ final class TableCopy {
         guard sqlite3_open_v2(":memory:", &opened, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, nil) == SQLITE_OK, let database = opened
         else { throw .closed }
         // What is merged is not held against CHECK.
-        guard sqlite3_exec(database, "PRAGMA ignore_check_constraints = ON", nil, nil, nil) == SQLITE_OK,
+        guard NewerFunctions.install(onPlain: database, for: definition),
+            sqlite3_exec(database, "PRAGMA ignore_check_constraints = ON", nil, nil, nil) == SQLITE_OK,
             sqlite3_exec(database, definition, nil, nil, nil) == SQLITE_OK
         else {
             let message = String(cString: sqlite3_errmsg(database))

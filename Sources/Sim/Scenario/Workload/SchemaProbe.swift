@@ -27,6 +27,7 @@ package struct SchemaProbe: Sendable {
         let code = sqlite3_open_v2(":memory:", &opened, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, nil)
         guard code == SQLITE_OK, let database = opened else { throw .closed }
         defer { sqlite3_close_v2(database) }
+        guard NewerFunctions.install(onPlain: database, for: schema.map(\.text).joined(separator: "\n")) else { throw .closed }
         for file in schema where sqlite3_exec(database, file.text, nil, nil, nil) != SQLITE_OK {
             throw .schema(file: file.path, line: 1, message: String(cString: sqlite3_errmsg(database)))
         }

@@ -1,0 +1,106 @@
+import CSQLite
+
+/// `timediff`, and what `NewerCalls` needs for modifiers.
+enum CalendarFunctions {
+    /// Adds so many months to a time as `strftime('%Y-%m-%d %H:%M:%f')` writes it, and stays within the month. Gives a Julian day.
+    static let floorFunction = "patina_date_floor"
+    /// Gives the months (0), the days (1) or the time (2) of what `timediff` says, as a modifier.
+    static let partFunction = "patina_date_part"
+
+    private static let day: Int64 = 86_400_000
+    /// Milliseconds from the start of Julian days to 1970, and to the end of the year 9999.
+    private static let (epoch, end): (Int64, Int64) = (210_866_760_000_000, 464_269_060_800_000)
+
+    /// A time by the Gregorian calendar. Its day may lie behind the end of its month.
+    private struct CalendarTime {
+        /// Since January of the year 0.
+        var month: Int64
+        /// From 1.
+        var day: Int64
+        /// Milliseconds since midnight.
+        var clock: Int64
+
+        /// Days from 1970 to the first of a month.
+        static func start(of month: Int64) -> Int64 {
+            // Years that begin in March end with their leap day. Those before 0 are moved by whole cycles of 400.
+            let months = month - 2 + 12 * 40_000
+            let (years, rest) = (months / 12, months % 12)
+            return years * 365 + years / 4 - years / 100 + years / 400 + (153 * rest + 2) / 5 - 100 * 146_097 - 719_468
+        }
+
+        init(month: Int64, day: Int64, clock: Int64) { (self.month, self.day, self.clock) = (month, day, clock) }
+
+        /// - Parameter instant: milliseconds of Julian days, not negative.
+        init(_ instant: Int64) {
+            let half = CalendarFunctions.day / 2
+            let days = (instant + half) / CalendarFunctions.day - (epoch + half) / CalendarFunctions.day
+            month = 1970 * 12 + days * 4_800 / 146_097 + 2
+            while Self.start(of: month) > days { month -= 1 }
+            (day, clock) = (days - Self.start(of: month) + 1, (instant + half) % CalendarFunctions.day)
+        }
+
+        var instant: Int64 { epoch + (Self.start(of: month) + day - 1) * CalendarFunctions.day + clock }
+    }
+
+    /// What has to be added to the second time to come to the first: `+0001-02-03 04:05:06.789`.
+    static func difference(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
+        guard let target = try instant(arguments[0], call), let origin = try instant(arguments[1], call) else { return }
+        let step: Int64 = target >= origin ? 1 : -1
+        var moved = CalendarTime(origin)
+        let first = moved.month
+        moved.month = CalendarTime(target).month
+        while (target - moved.instant) * step < 0 { moved.month -= step }
+        let (months, rest) = ((moved.month - first) * step, (target - moved.instant) * step)
+        func digits(_ number: Int64, _ count: Int) -> String {
+            String(repeating: "0", count: max(0, count - "\(number)".count)) + "\(number)"
+        }
+        // SQLite shows the rest as a day of January, also when it has 31 days.
+        let date = "\(digits(months / 12, 4))-\(digits(months % 12, 2))-\(digits(rest / day % 31, 2))"
+        let clock = [rest / 3_600_000 % 24, rest / 60_000 % 60, rest / 1_000 % 60].map { digits($0, 2) }.joined(separator: ":")
+        sqlite3_result_text(call, "\(step > 0 ? "+" : "-")\(date) \(clock).\(digits(rest % 1_000, 3))", -1, patina_sqlite3_transient())
+    }
+
+    /// Nil for what is no time.
+    private static func instant(_ value: OpaquePointer?, _ call: OpaquePointer?) throws(CallFailure) -> Int64? {
+        var days = sqlite3_value_double(value)
+        if sqlite3_value_type(value) != SQLITE_FLOAT, sqlite3_value_type(value) != SQLITE_INTEGER {
+            guard let text = try UnsafeRawBufferPointer.text(of: value) else { return nil }
+            // `NewerCalls` has SQLite read the clock, wherever that is allowed.
+            if text.count < 10, case let word = folded(String(decoding: text, as: UTF8.self)),
+                word == "now" || DateModifiers.isFraction(word)
+            {
+                throw .message(
+                    "non-deterministic use of timediff(): write timediff(julianday('now'), …) where the present time may be read")
+            }
+            days = try SideConnection.ask("ifnull(julianday(?1), -1)", for: call) { (question) throws(CallFailure) in
+                try question.bind(1, .text(text))
+                return sqlite3_value_double(try question.answer())
+            }
+        }
+        guard days >= 0, days < Double(end / day + 1) else { return nil }
+        let instant = Int64(days * Double(day) + 0.5)
+        return instant < end ? instant : nil
+    }
+
+    /// `partFunction`
+    static func part(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
+        guard let text = try UnsafeRawBufferPointer.text(of: arguments[0]) else { return }
+        let (modifier, number) = (String(decoding: text.prefix(100), as: UTF8.self), Int(sqlite3_value_int(arguments[1])))
+        guard let shift = CalendarShift(modifier), shift.rest.count == 2, (0...2).contains(number) else {
+            throw .message(DateModifiers().unknown(modifier))
+        }
+        sqlite3_result_text(call, number == 0 ? "\(shift.months) months" : shift.rest[number - 1], -1, patina_sqlite3_transient())
+    }
+
+    /// `floorFunction`
+    static func floor(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
+        guard let text = try UnsafeRawBufferPointer.text(of: arguments[0]), text.count < 32 else { return }
+        let parts = text.split { !$0.isDecimalDigit }.compactMap { Int32(String(decoding: $0, as: UTF8.self)).map(Int64.init) }
+        guard parts.count == 7 else { return }
+        let month = (text[0].equals("-") ? -parts[0] : parts[0]) * 12 + parts[1] - 1 + Int64(sqlite3_value_int(arguments[1]))
+        guard (-4_713 * 12..<10_000 * 12).contains(month) else { return }
+        let last = CalendarTime.start(of: month + 1) - CalendarTime.start(of: month)
+        let clock = ((parts[3] * 60 + parts[4]) * 60 + parts[5]) * 1_000 + parts[6]
+        sqlite3_result_double(call, Double(CalendarTime(month: month, day: min(parts[2], last), clock: clock).instant) / Double(day))
+    }
+}

@@ -1,0 +1,109 @@
+import CSQLite
+
+/// Has the functions `json…` and the operators `->` and `->>` of an older SQLite read JSONB.
+///
+/// They are defined anew under their own names, so that no text changes: indexes on expressions are found, and a schema means the same to
+/// every SQLite. A call without JSONB goes straight on to SQLite's own code, which `patina_sqlite3_own_function` finds. Where that cannot
+/// be found, all calls take the way of those with JSONB, by a `SideConnection`, and the two aggregates stay SQLite's.
+enum JSONBReaders {
+    /// False for a SQLite that reads JSONB by itself.
+    static let areNeeded = sqlite3_libversion_number() < 3_045_000
+
+    private typealias Function = JSONBFunctions.Function
+    private typealias Body = NewerFunctions.Body
+
+    /// `json_patch` is `BoundedFunction`'s. SQLite gives a function one word to know itself by, and its own code needs that: so each has a
+    /// body with its place in this list.
+    private static let scalars: [(function: Function, count: Int32, body: Body)] = [
+        (.extract, -1, { JSONBReaders.read(0, $0, $1, $2) }), (.arrow, 2, { JSONBReaders.read(1, $0, $1, $2) }),
+        (.longArrow, 2, { JSONBReaders.read(2, $0, $1, $2) }), (.json, 1, { JSONBReaders.read(3, $0, $1, $2) }),
+        (.type, 1, { JSONBReaders.read(4, $0, $1, $2) }), (.type, 2, { JSONBReaders.read(5, $0, $1, $2) }),
+        (.arrayLength, 1, { JSONBReaders.read(6, $0, $1, $2) }), (.arrayLength, 2, { JSONBReaders.read(7, $0, $1, $2) }),
+        (.remove, -1, { JSONBReaders.read(8, $0, $1, $2) }), (.quote, 1, { JSONBReaders.read(9, $0, $1, $2) }),
+        (.array, -1, { JSONBReaders.build(10, $0, $1, $2) }), (.object, -1, { JSONBReaders.build(11, $0, $1, $2) }),
+        (.set, -1, { JSONBReaders.build(12, $0, $1, $2) }), (.insert, -1, { JSONBReaders.build(13, $0, $1, $2) }),
+        (.replace, -1, { JSONBReaders.build(14, $0, $1, $2) }),
+    ]
+
+    private static let aggregates: [(name: String, count: Int32, body: Body)] = [
+        ("json_group_array", 1, { JSONBReaders.gather(15, $0, $1, $2) }), ("json_group_object", 2, { JSONBReaders.gather(16, $0, $1, $2) }),
+    ]
+
+    /// SQLite's own, in the order of both lists; all zero where one is not found. They are the library's, and no connection's.
+    nonisolated(unsafe) private static let own: UnsafeMutablePointer<patina_sqlite3_function> = {
+        let wanted = scalars.map { ($0.function.rawValue, $0.count) } + aggregates.map { ($0.name, $0.count) }
+        let found = UnsafeMutablePointer<patina_sqlite3_function>.allocate(capacity: wanted.count)
+        found.initialize(repeating: patina_sqlite3_function(), count: wanted.count)
+        // Once for the process, so not within what a statement may take.
+        QueryMemory.forPages {
+            guard let scratch = try? Connection.scratch() else { return }
+            defer { scratch.close() }
+            for (place, (name, count)) in wanted.enumerated() { found[place] = patina_sqlite3_own_function(scratch.handle, name, count) }
+        }
+        return found
+    }()
+
+    /// True where calls without JSONB cost what they cost in SQLite alone.
+    static var areDirect: Bool { (0..<scalars.count + aggregates.count).allSatisfy { own[$0].call != nil } }
+
+    /// False when there is no memory, or a statement is running.
+    static func install(on database: OpaquePointer) -> Bool {
+        guard areNeeded else { return true }
+        let (own, flags) = (own, NewerFunctions.jsonFlags)
+        for (place, (function, count, body)) in scalars.enumerated() {
+            let name = own[place].name
+            let code =
+                name == nil
+                ? sqlite3_create_function_v2(database, function.rawValue, count, flags, nil, body, nil, nil, nil)
+                : sqlite3_create_function_v2(database, name, count, flags, own[place].user_data, body, nil, nil, nil)
+            guard code == SQLITE_OK else { return false }
+        }
+        for (offset, aggregate) in aggregates.enumerated() {
+            let found = own[scalars.count + offset]
+            guard found.call != nil else { continue }
+            let code = sqlite3_create_window_function(
+                database, found.name, aggregate.count, flags, found.user_data, aggregate.body, found.finish, found.value, found.inverse, nil
+            )
+            guard code == SQLITE_OK else { return false }
+        }
+        return true
+    }
+
+    private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>
+
+    @inline(__always)
+    static func isJSONB(_ value: OpaquePointer?) -> Bool { sqlite3_value_type(value) == SQLITE_BLOB && JSONB.bytes(of: value) != nil }
+
+    /// For those of which only the first argument can be JSONB.
+    @inline(__always)
+    private static func read(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
+        if let direct = own[place].call, count == 0 || !isJSONB(arguments?[0]) { return direct(call, count, arguments) }
+        translate(place, call, SQLArguments(start: arguments, count: Int(count)))
+    }
+
+    private static func build(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
+        let values = SQLArguments(start: arguments, count: Int(count))
+        if let direct = own[place].call, !values.contains(where: { isJSONB($0) }) { return direct(call, count, arguments) }
+        translate(place, call, values)
+    }
+
+    @inline(never)
+    private static func translate(_ place: Int, _ call: OpaquePointer?, _ arguments: SQLArguments) {
+        CallFailure.reporting(to: call) { () throws(CallFailure) in
+            try JSONBFunctions.answer(call, arguments, as: scalars[place].function, encodes: false)
+        }
+    }
+
+    /// A row of an aggregate, whose value is the last argument.
+    private static func gather(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
+        guard let direct = own[place].call, let arguments else { return }
+        let last = Int(count) - 1
+        guard isJSONB(arguments[last]) else { return direct(call, count, arguments) }
+        CallFailure.reporting(to: call) { () throws(CallFailure) in
+            try JSONBFunctions.evaluate(.json, [arguments[last]], call) { text in
+                var row = last == 0 ? [text] : [arguments[0], text]
+                direct(call, count, &row)
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import CSQLite
+
+/// What `string_agg` and the aggregates of JSONB have of a group, or of the frame of a window: the bytes of its rows, one behind the other.
+final class JoinedRows {
+    private var content: SQLBytes
+    /// Two numbers of 32 bits for each row: the bytes of its separator, and its own.
+    private var lengths = SQLBytes(limit: Int(Int32.max))
+    /// What is in front of these has left the frame. It is taken away when it is the greater part, so that each byte is moved once.
+    private var (firstByte, firstRow) = (0, 0)
+
+    private init(_ call: OpaquePointer?) { content = SQLBytes(for: call) }
+
+    private typealias Slot = UnsafeMutablePointer<Unmanaged<JoinedRows>?>
+
+    private static func slot(_ call: OpaquePointer?, makes: Bool) -> Slot? {
+        sqlite3_aggregate_context(call, makes ? Int32(MemoryLayout<Slot.Pointee>.size) : 0)?.assumingMemoryBound(to: Slot.Pointee.self)
+    }
+
+    /// Nil before the first row.
+    private static func of(_ call: OpaquePointer?) -> JoinedRows? { slot(call, makes: false)?.pointee?.takeUnretainedValue() }
+
+    private var rows: Int { lengths.count / 8 - firstRow }
+
+    private func length(_ number: Int) -> Int { Int(lengths.bytes.loadUnaligned(fromByteOffset: 4 * number, as: UInt32.self)) }
+
+    /// Adds a row. The separator stands before it unless it is the first.
+    static func add(_ row: UnsafeRawBufferPointer, separator: UnsafeRawBufferPointer? = nil, to call: OpaquePointer?) throws(CallFailure) {
+        guard let slot = slot(call, makes: true) else { throw .code(SQLITE_NOMEM) }
+        let joined = slot.pointee?.takeUnretainedValue() ?? JoinedRows(call)
+        if slot.pointee == nil { slot.pointee = Unmanaged.passRetained(joined) }
+        let between = joined.rows > 0 ? separator : nil
+        if let between { try joined.content.append(between) }
+        try joined.content.append(row)
+        let end = joined.lengths.count
+        try joined.lengths.replace(end..<end, byRoomFor: 8)
+            .storeBytes(of: (UInt32(between?.count ?? 0), UInt32(row.count)), as: (UInt32, UInt32).self)
+    }
+
+    /// The first row leaves the frame, and the separator behind it.
+    static func removeFirst(of call: OpaquePointer?) throws(CallFailure) {
+        guard let joined = of(call), joined.rows > 0 else { return }
+        joined.firstByte += joined.length(2 * joined.firstRow + 1) + (joined.rows > 1 ? joined.length(2 * joined.firstRow + 2) : 0)
+        joined.firstRow += 1
+        if 2 * joined.firstByte > joined.content.count {
+            _ = try joined.content.replace(0..<joined.firstByte, byRoomFor: 0)
+            joined.firstByte = 0
+        }
+        if joined.firstRow > joined.rows {
+            _ = try joined.lengths.replace(0..<8 * joined.firstRow, byRoomFor: 0)
+            joined.firstRow = 0
+        }
+    }
+
+    /// Gives the result: text, which is NULL without rows, or a container of JSONB.
+    ///
+    /// - Parameter isLast: SQLite asks no more, and what was gathered goes.
+    static func give(to call: OpaquePointer?, in container: JSONB.Kind?, isLast: Bool) {
+        defer { if isLast { slot(call, makes: false)?.pointee.take()?.release() } }
+        let joined = of(call)
+        if container == nil, joined?.rows ?? 0 == 0 { return }
+        CallFailure.reporting(to: call) { () throws(CallFailure) in
+            var result = SQLBytes(for: call)
+            if let joined { try result.append(joined.content.bytes[joined.firstByte...]) }
+            if let container { try JSONB.putHeader(container, size: result.count, at: 0..<0, in: &result) }
+            result.give(to: call, asText: container == nil)
+        }
+    }
+}

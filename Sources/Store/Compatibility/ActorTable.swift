@@ -112,9 +112,12 @@ struct ProgressTables {
         ActorTable("crsql_site_id", "site_id BLOB NOT NULL, ordinal INTEGER PRIMARY KEY", clocks) {
             [connection] (site, actor) throws(StoreError) in
             let own = Int(try Bookkeeping.readMeta(connection, "site") ?? 0)
-            return [[.blob(actor.bytes), .integer(Int64(site == own ? 0 : site < own ? site + 1 : site))]]
+            return [[.blob(actor.bytes), .integer(Self.ordinal(of: site, own: own))]]
         }
     }
+
+    /// The number that cr-sqlite would give to one of the store's sites.
+    static func ordinal(of site: Int, own: Int) -> Int64 { Int64(site == own ? 0 : site < own ? site + 1 : site) }
 
     private func entry(_ site: Int, _ actor: ActorID) throws(StoreError) -> LedgerEntry? {
         var ledger = VersionLedger()

@@ -20,6 +20,9 @@ final class KeyTable: ComputedTable {
     }
 
     func makeRows() -> any ComputedRows { KeyRows(clocks, table: table) }
+
+    /// The `__crsql_key` of a packed key: numbers that stay, and nearly never meet.
+    static func number(of key: [UInt8]) -> Int64 { Int64(key.withUnsafeBytes { keyHash($0) } >> 1) }
 }
 
 private final class KeyRows: ComputedRows {
@@ -97,9 +100,7 @@ private final class KeyRows: ComputedRows {
     }
 
     private func row(_ key: [UInt8]) throws(StoreError) -> [Value] {
-        // Numbers that stay, and nearly never meet.
-        let number = Int64(key.withUnsafeBytes { keyHash($0) } >> 1)
-        do { return [.integer(number)] + (try PackedKey.decode(key)) } catch {
+        do { return [.integer(KeyTable.number(of: key))] + (try PackedKey.decode(key)) } catch {
             throw .corrupt(message: "a tombstone of table \(name) has a damaged key: \(error.reason)")
         }
     }

@@ -5,11 +5,13 @@ import PatinaProtocol
 /// They exist on that connection only: the file has none of them, and nothing is worked out before somebody asks.
 final class QueryTables {
     private let clocks: ReaderClocks
-    /// Those of `KeyTable`, which are shown from the first statement on that names them.
+    private let limits: Limits
+    /// Those of `KeyTable` and `CellClockTable`, which are shown from the first statement on that names them.
     private var keyTables: [String] = []
 
     init(_ clocks: ReaderClocks, limits: Limits, notes: LedgerNotes) throws(StoreError) {
         self.clocks = clocks
+        self.limits = limits
         let connection = clocks.connection
         try QueryFunctions.install(on: connection)
         let tables: [any ComputedTable] =
@@ -20,10 +22,12 @@ final class QueryTables {
 
     /// Shows the table that a statement could not be compiled without. False when nobody has it.
     func addMissing(_ error: StoreError) throws(StoreError) -> Bool {
-        guard let name = Self.missingTable(error), name.hasSuffix(KeyTable.suffix), !keyTables.contains(name),
-            let table = try clocks.current().catalog.table(named: String(name.dropLast(KeyTable.suffix.count)))
+        guard let name = Self.missingTable(error), !keyTables.contains(name),
+            let suffix = [KeyTable.suffix, CellClockTable.suffix].first(where: name.hasSuffix),
+            let table = try clocks.current().catalog.table(named: String(name.dropLast(suffix.count)))
         else { return false }
-        try ComputedTableModule.add(KeyTable(table, clocks), to: clocks.connection.handle)
+        let shown: any ComputedTable = suffix == KeyTable.suffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
+        try ComputedTableModule.add(shown, to: clocks.connection.handle)
         keyTables.append(name)
         return true
     }

@@ -95,6 +95,7 @@ extension Store {
             return try run(prepared, statement, &returned)
         } catch {
             if let excess = context.excess { throw excess }
+            if context.refusal != nil, let analysis = Analysis(statement.sql) { return try analyze(analysis) }
             if let refusal = context.refusal ?? QueryTables.refusal(of: error) {
                 throw .statementRefused(message: refusal, sql: statement.sql)
             }

@@ -28,6 +28,8 @@ public final class Store {
     /// Moves when a change of the schema is committed.
     private let schemaEpoch = SchemaEpoch()
     private(set) var hasNewSchema = false
+    /// ANALYZE has run since the last commit.
+    var hasNewStatistics = false
     /// Index of our own actor in `sites`.
     private(set) var ownSite: Int
     @exclusivity(unchecked) var catalog: Catalog
@@ -329,8 +331,8 @@ public final class Store {
 
     func commitWriting() throws(StoreError) {
         try commitTold()
-        if hasNewSchema {
-            hasNewSchema = false
+        if hasNewSchema || hasNewStatistics {
+            (hasNewSchema, hasNewStatistics) = (false, false)
             schemaEpoch.advance()
         }
         files.hasCommitted(connection, numbers.reservation)

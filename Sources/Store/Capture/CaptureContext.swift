@@ -154,7 +154,7 @@ final class CaptureContext {
             let table = String(cString: first)
             if action == SQLITE_INSERT, trigger == nil { compiledInsert = table }
             if action == SQLITE_UPDATE, let second { compiledUpdates.append((table, String(cString: second))) }
-            guard table.contains(Table.reservedInfix) || table == "sqlite_sequence" else { return true }
+            guard table.contains(Table.reservedInfix) || table == "sqlite_sequence" || table.hasPrefix("sqlite_stat") else { return true }
             refusal = "table \(table) is not for users to write"
         default: return true
         }

@@ -79,8 +79,7 @@ extension Store {
         let others = try connection.integer(
             "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0)")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, Int32(others))
-        let statistics = try connection.integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_stat1')")
-        connection.isForeignlyShaped = others != 0 || statistics != 0
+        connection.isForeignlyShaped = try hasStatisticsOfOthers() || others != 0
     }
 }
 

@@ -17,6 +17,21 @@ STATES = ("the same", "better", "not yet")
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/compatibility.md"
 NOBODY = "11111111-2222-4333-8444-555555555555"
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
+# What Corrosion's SQLite has, with a call and its value. `newer_sql` has many more.
+NEWER = {
+    "concat()": ("concat('a', NULL, 1)", "a1"), "concat_ws()": ("concat_ws('-', 'a', NULL, 1)", "a-1"),
+    "string_agg()": ("string_agg(value, '-') FROM generate_series(1, 2)", "1-2"), "octet_length()": ("octet_length('ä')", 2),
+    "unhex()": ("unhex('41-42', '-')", [65, 66]), "unistr()": (r"unistr('\0041')", "A"), "unistr_quote()": ("unistr_quote('a')", "'a'"),
+    "if()": ("if(0, 1, 1, 2)", 2), "iif()": ("iif(0, 1)", None),
+    "timediff()": ("timediff('2024-03-02', '2023-01-01')", "+0001-02-01 00:00:00.000"),
+    "'subsec'": ("time('01:02:03.456', 'subsec')", "01:02:03.456"),
+    "'ceiling'": ("date('2024-01-31', '+1 month', 'ceiling')", "2024-03-02"),
+    "'floor'": ("date('2024-01-31', '+1 month', 'floor')", "2024-02-29"),
+    "'+0001-02-03'": ("date('2024-01-01', '+0001-02-03')", "2025-03-04"),
+    "json_pretty()": ("json_pretty('[1]', ' ')", "[\n 1\n]"), "json_error_position()": ("json_error_position('[1, x]')", 5),
+    "json_valid(x, flags)": ("json_valid('{a: 1}', 2)", 1), "jsonb()": ("jsonb('[1]')", [43, 19, 49]),
+    "jsonb_…()": ("jsonb_set(jsonb_array(1), '$[0]', 2) ->> 0", 2),
+}
 
 
 def certificate(number, *arguments):
@@ -232,7 +247,9 @@ CHECKS = {
         "crsql_master": sql("SELECT value FROM crsql_master WHERE key = 'crsqlite_version'", r"\[\[\d{6}\]\]"),
         "crsql_tracked_peers": sql("SELECT site_id, version, seq, tag, event FROM crsql_tracked_peers", r"^\[\]$"),
         "TABLE__crsql_pks": sql("SELECT name, __crsql_key > 0 FROM shared__crsql_pks ORDER BY name", r'\["deleted", 1\], \["kept", 1\]'),
-        "TABLE__crsql_clock": ask(QUERIES, "SELECT * FROM shared__crsql_clock", "no such table", 400),
+        "TABLE__crsql_clock": sql(
+            "SELECT name, col_name, col_version, site_id FROM shared__crsql_clock JOIN shared__crsql_pks ON key = __crsql_key ORDER BY 1",
+            r'\["deleted", "-1", 2, 0\].*\["kept", "value", 1, 0\]'),
         "__corro_bookkeeping_gaps": sql('SELECT actor_id, start, "end" FROM __corro_bookkeeping_gaps', r"^\[\]$"),
         "__corro_seq_bookkeeping": sql(
             "SELECT site_id, db_version, start_seq, end_seq, last_seq, ts FROM __corro_seq_bookkeeping", r"^\[\]$"),
@@ -253,13 +270,17 @@ CHECKS = {
         "crsql_site_id()": sql("SELECT length(crsql_site_id())", r"\[\[16\]\]"),
         "crsql_db_version()": [
             sql("SELECT crsql_db_version() > 0", r"\[\[1\]\]"), ask(SUBSCRIPTIONS, "SELECT crsql_db_version() FROM rows", status=400)],
-        "crsql_next_db_version()": ask(QUERIES, "SELECT crsql_next_db_version()", "no such function", 400),
+        **{f"crsql_{name}_db_version()": [
+            ask(TRANSACTIONS, [WRITE, f"SELECT crsql_{name}_db_version()"], r'"rows":\[\[(\d+)\]\].*"version":\1\b'),
+            ask(QUERIES, f"SELECT crsql_{name}_db_version()", "only a transaction", 400)] for name in ("next", "peek_next")},
         "corro_json_contains(selector, object)": sql(
             """SELECT corro_json_contains('{"a":{"b":1}}', '{"a":{"b":1,"c":2}}'), corro_json_contains('{"a":1}', '{"a":1.0}')""",
             r"\[\[1, 0\]\]"),
         "generate_series(start, stop, step)": sql("SELECT value FROM generate_series(1, 5, 2)", r"\[\[1\], \[3\], \[5\]\]"),
         "unnest(list, …)": sql("SELECT value0, value1 FROM unnest('[1,2]', '[\"a\"]')", r'\[\[1, "a"\], \[2, null\]\]'),
         "corro_unnest(list, …)": sql("SELECT value0 FROM corro_unnest('[3]')", r"\[\[3\]\]"),
+        **{name: sql(f"SELECT {call}", re.escape(json.dumps([[value]]))) for name, (call, value) in NEWER.items()},
+        "ANALYZE": ask(TRANSACTIONS, ["ANALYZE"], '"version":null'),
     },
     "Configuration": {
         "db.path": holds(lambda cluster: all((agent.directory / "patina.db").exists() for agent in cluster.agents)),

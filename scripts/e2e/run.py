@@ -39,6 +39,7 @@ import health  # noqa: E402
 import live  # noqa: E402
 import migrating  # noqa: E402
 import misfortunes  # noqa: E402
+import newer_sql  # noqa: E402
 import pauses  # noqa: E402
 import proxies  # noqa: E402
 import quick_starts  # noqa: E402
@@ -63,11 +64,10 @@ import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
-    migrating,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
-    pauses, compressing, administration, recorded_admin,
+    pauses, compressing, administration, recorded_admin, migrating, newer_sql,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

@@ -210,7 +210,7 @@ extension Store {
     private func flushAtOnce(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
         let clocks = clocks
         var folder = TransactionFolder(
-            context.buffer, tables: catalog.tables, clocks: clocks, site: ownSite, version: next, marksInsertions: options.marksInsertions)
+            context.buffer, tables: catalog.tables, clocks: clocks, site: ownSite, version: next, marksInsertions: options.forgetsDeletions)
         let folded = try folder.fold()
         if chaos.point(.foldedEarly) { try clocks.fold() } else { try makeRoom(rows: folded.rows.count) }
         let writer = TransactionWriter(

@@ -138,6 +138,7 @@ public final class Store {
             keySource = try KeySource(connection, context, actor: actor, generation: generation, wall: options.wallClock())
             isEmpty = identity.isEmpty
             catalog = try Self.openCatalog(connection, options, isEmpty: isEmpty)
+            options.giveRetentions(to: catalog)
             try ExactValues.watch(catalog.tables, connection, isFresh: true)
             let pages: PageWatch? = if case .file = location, !options.simulated { PageWatch(reservation?.readWitness()) } else { nil }
             files = try FileGuard(connection, lock: lock, fileLock: fileLock, pages: pages)
@@ -379,6 +380,7 @@ public final class Store {
         catalog.dropStatements()
         connection.dropStatements()
         catalog = try Catalog.load(from: connection)
+        options.giveRetentions(to: catalog)
         clocks.noteTombstones()
         if isPausing { markPausedTables() }
         try ExactValues.watch(catalog.tables, connection, isFresh: false)

@@ -44,6 +44,11 @@ public struct StoreOptions: Sendable {
     /// How old a deletion must be before `Store.maintain` removes its tombstone; the same on all nodes. Nil: tombstones are kept for ever.
     /// A change may then be half as old when it arrives; see `docs/tombstones.md`.
     public var tombstoneRetention: Duration?
+    /// The same for single tables, to which `tombstoneRetention` does not apply then. A rule that cannot be followed (there is no such
+    /// table, the filter is no SQL) makes `Store.maintain` throw at the end of each pass, in which the others were followed.
+    public var tombstoneRules: [TombstoneRule] = []
+    /// Tombstones that one pass removes of each table that has a rule; nil: all that are old enough.
+    public var tombstonesPerPass: Int?
     /// Tables whose rows get the key that SQLite makes up when they are inserted without one: the greatest and 1. For tables that one node
     /// alone inserts into; elsewhere two nodes would pick the same key for different rows. Names compare without regard to case.
     public var localKeys: [String] = []

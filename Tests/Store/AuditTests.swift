@@ -178,8 +178,9 @@ import Testing
         #expect(try doubts(dropper, about: row(keeper, key)) == [.dropped])
     }
 
-    @Test("audit: where deletions were forgotten since a row was written, nobody knows whether it was one of them")
-    func forgotten() throws {
+    @Test(
+        "audit: where deletions were forgotten since a row was written, nobody knows whether it was one of them", arguments: [false, true])
+    func forgotten(isByRule: Bool) throws {
         let hour: Int64 = 3_600_000_000_000
         let harness = StoreHarness("audit-forgotten")
         harness.clock.nanoseconds = 1_000 * hour
@@ -188,9 +189,10 @@ import Testing
             var options = StoreOptions()
             options.simulated = true
             options.identity = harness.actor(number)
-            options.tombstoneRetention = .seconds(36_000)
+            options.tombstoneRetention = isByRule ? nil : .seconds(36_000)
+            options.tombstoneRules = isByRule ? [TombstoneRule(table: "t", retention: .seconds(36_000), filter: "id < 9")] : []
             options.wallClock = { clock.nanoseconds }
-            let store = try Store(.memory(name: "audit-forgotten-\(number)"), options: options)
+            let store = try Store(.memory(name: "audit-forgotten-\(isByRule)-\(number)"), options: options)
             _ = try store.applySchema([SchemaFile(path: "s", text: Self.schemas[0])])
             return store
         }

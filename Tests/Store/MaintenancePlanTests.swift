@@ -8,6 +8,28 @@ import Testing
 
     private func plan() -> MaintenancePlan { MaintenancePlan(MaintenanceConfiguration(), now: start) }
 
+    @Test("maintenance plan: tombstones and failed upkeep have intervals of their own")
+    func ownIntervals() {
+        var configuration = MaintenanceConfiguration()
+        (configuration.tombstoneInterval, configuration.retryInterval) = (.seconds(2), .seconds(1))
+        var plan = MaintenancePlan(configuration, now: start)
+        var now = start + .seconds(5)
+        for _ in 0..<2 {
+            #expect(plan.earliest == now)
+            var order: [MaintenancePlan.Step] = []
+            while let step = plan.next(now: now) {
+                order.append(step)
+                plan.done(step, hasMore: false, now: now)
+            }
+            #expect(order == [.task(.clocks), .task(.tombstones)])
+            now = now + .seconds(2)
+        }
+        plan = MaintenancePlan(configuration, now: start)
+        plan.failed(.upkeep, now: start)
+        plan.needsUpkeep()
+        #expect(plan.earliest == start + .seconds(1))
+    }
+
     @Test("maintenance plan: nothing at first, then every task once, in order, then each after its interval")
     func order() {
         var plan = plan()

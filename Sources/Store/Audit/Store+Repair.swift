@@ -20,7 +20,7 @@ extension Store {
                 guard wanted.stamp != present else { return }
                 doubt = try AuditEvidence(table, clocks).doubt(
                     about: own, madeOf: wanted.isThere ? wanted.marks : [], causalLength: wanted.causalLength, times: wanted.origins,
-                    reach: tombstoneReach)
+                    reach: tombstoneReach(of: table))
                 if doubt != nil { return }
                 context.stopCapturing()
                 defer { context.setCapturing(true) }
@@ -40,7 +40,9 @@ extension Store {
     }
 
     /// How late a change may come, in nanoseconds; without bound when nobody says so any more.
-    private var tombstoneReach: Int64 { tombstoneWindow(written: .zero)?.reach ?? .max / 4 }
+    private func tombstoneReach(of table: Table) -> Int64 {
+        table.retention.map { TombstoneWindow(retention: $0.duration, at: TombstoneWindow.Times(wall: 0)).reach } ?? .max / 4
+    }
 
     /// Forgets a row and its clock, as if it had never been.
     private func remove(_ wanted: AuditedRow, _ key: [Value], from table: Table) throws(StoreError) {

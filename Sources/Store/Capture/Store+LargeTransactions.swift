@@ -14,7 +14,7 @@ extension Store {
         for part in buffer.parts(of: KeyPages.pageRows) {
             var folder = TransactionFolder(
                 buffer, part, from: sequence, tables: catalog.tables, clocks: clocks, site: ownSite, version: next,
-                marksInsertions: options.marksInsertions)
+                marksInsertions: options.forgetsDeletions)
             let folded = try folder.fold()
             sequence = folded.nextSequence
             let writer = TransactionWriter(

@@ -16,7 +16,7 @@ struct TransactionFolder {
     private static let searchedRows = 6
     /// A row or cell went over `CellRun.versionLimit`, if only for a while.
     private var reachedLimit = false
-    /// Every insertion leaves a sentinel, which no change of the row replaces: see `StoreOptions.marksInsertions`.
+    /// In some tables every insertion leaves a sentinel, which no change of the row replaces: see `Table.retention`.
     private let marksInsertions: Bool
     /// The clocks that the next events will ask for, read together.
     private var ahead = ClocksAhead()
@@ -97,7 +97,7 @@ struct TransactionFolder {
     // MARK: Events
 
     private mutating func insert(_ row: Int, rowid: Int64, values: Range<Int>) {
-        createRow(row, rowid: rowid, alwaysWithSentinel: marksInsertions)
+        createRow(row, rowid: rowid, alwaysWithSentinel: marksInsertions && tables[result.rows[row].table].retention != nil)
         let count = tables[result.rows[row].table].columns.count
         let sequence = result.nextSequence
         result.nextSequence += UInt64(count)

@@ -4,6 +4,10 @@ import PatinaProtocol
 public struct MaintenanceConfiguration: Hashable, Sendable {
     /// From the end of one pass over tombstones and key lists to the beginning of the next. Corrosion's reaper has the same period.
     public var passInterval = Duration.seconds(3_600)
+    /// The same for tombstones alone, and for the clocks that have to be folded before; nil: `passInterval`.
+    public var tombstoneInterval: Duration?
+    /// The longest pause before upkeep that failed, such as the merge of versions that waited, is tried again; nil: `vacuumInterval`.
+    public var retryInterval: Duration?
     /// How often free pages are looked for.
     public var vacuumInterval = Duration.seconds(60)
     /// How often it is written down which versions are known although nothing of them won.
@@ -24,6 +28,9 @@ package struct MaintenancePlan: Sendable {
         case task(MaintenanceTask)
     }
 
+    /// However often tombstones are looked at: a node that was away first gets what it has missed.
+    private static let shortestStart = Duration.seconds(5)
+
     private let configuration: MaintenanceConfiguration
     /// When each task is due again.
     private var due: [(task: MaintenanceTask, at: Instant)]
@@ -35,7 +42,9 @@ package struct MaintenancePlan: Sendable {
     package init(_ configuration: MaintenanceConfiguration, now: Instant) {
         self.configuration = configuration
         // The first pass begins after a start has calmed down.
-        due = MaintenanceTask.allCases.map { ($0, now + configuration.vacuumInterval) }
+        let calm = configuration.vacuumInterval
+        let first = configuration.tombstoneInterval.map { min(calm, max($0, Self.shortestStart)) } ?? calm
+        due = MaintenanceTask.allCases.map { ($0, now + ($0 == .clocks || $0 == .tombstones ? first : calm)) }
         upkeepWait = now
         last = now
     }
@@ -61,7 +70,9 @@ package struct MaintenancePlan: Sendable {
 
     /// A step failed. It is tried again when it is due again, which nothing makes sooner.
     package mutating func failed(_ step: Step, now: Instant) {
-        if step == .upkeep { upkeepWait = now + configuration.vacuumInterval }
+        if step == .upkeep {
+            upkeepWait = now + min(configuration.vacuumInterval, configuration.retryInterval ?? configuration.vacuumInterval)
+        }
         done(step, hasMore: false, now: now)
     }
 
@@ -76,7 +87,8 @@ package struct MaintenancePlan: Sendable {
             switch task {
             case .vacuum: due[index].at = now + configuration.vacuumInterval
             case .ledger: due[index].at = now + configuration.ledgerInterval
-            case .clocks, .tombstones, .keyLists: due[index].at = now + configuration.passInterval
+            case .clocks, .tombstones: due[index].at = now + (configuration.tombstoneInterval ?? configuration.passInterval)
+            case .keyLists: due[index].at = now + configuration.passInterval
             }
         }
     }

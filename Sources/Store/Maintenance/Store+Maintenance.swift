@@ -6,7 +6,7 @@ public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
     /// Brings the clocks that local versions left in their logs into their tables
     /// (`docs/storage-format.md`, "Clocks that are not folded yet").
     case clocks
-    /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`.
+    /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`, or than their `TombstoneRule` says.
     case tombstones
     /// Removes the key lists of versions of which nothing is left.
     case keyLists
@@ -18,8 +18,10 @@ public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
 
 /// Where a pass over the database stands. In memory only: a pass that is cut short begins again.
 struct MaintenanceCursor {
-    /// The table and key behind which tombstones have not been looked at.
-    var tombstone: (table: Int64, key: [UInt8])?
+    /// Nil between two passes over the tombstones.
+    var tombstones: TombstonePass?
+    /// How many versions were missing when the last of these began; the greatest number when none was.
+    var missingVersions = UInt64.max
     /// The version behind which key lists have not been looked at, and how many rows of the next one have been.
     var version: (id: Int64, rows: Int) = (-1, 0)
 }

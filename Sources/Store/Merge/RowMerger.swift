@@ -20,8 +20,8 @@ struct RowMerger {
     let clocks: ClockTables
     let site: Int
     let version: UInt64
-    /// Nil when tombstones are kept for ever.
-    var window: TombstoneWindow?
+    /// Nil when all tombstones are kept for ever.
+    var times: TombstoneWindow.Times?
     /// See `StoreOptions.reversesTies`.
     var reversesTies = false
     /// As cr-sqlite, for the replay of what was recorded of it; see `Merge.merge`.
@@ -75,6 +75,8 @@ struct RowMerger {
             return try hold(row, table, existence, KeyFit.misfit(row.key, in: table))
         }
         let hash = row.key.withUnsafeBytes { keyHash($0) }
+        var window: TombstoneWindow?
+        if let times { window = try table.retention?.window(of: key, at: times) }
         if window == nil, expectsNewRows, try insertNew(row, table, key, hash) { return }
         guard var local = try readLocal(row, table, key, hash) else {
             return try hold(row, table, existence, "the key equals that of another row in SQLite's eyes, but not byte by byte")
@@ -208,7 +210,7 @@ struct RowMerger {
     /// Inserts rows of a version that has nothing but inserted rows, as long as none of them is there or was. Returns how many it
     /// inserted: the rest needs a closer look.
     mutating func insert(_ inserted: InsertedRows, _ rows: Range<Int>) throws(MergeFailure) -> Int {
-        guard window == nil else { return 0 }
+        guard times == nil || inserted.table.retention == nil else { return 0 }
         let table = inserted.table
         do throws(StoreError) {
             let statement = try table.statements(.insertUnlessThere)

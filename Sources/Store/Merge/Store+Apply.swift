@@ -34,7 +34,7 @@ extension Store {
                 for piece in pieces { try batch.apply(piece) }
             }
             for empty in empties { try batch.apply(empty) }
-            if options.marksInsertions { try batch.applyRefusedAgain(chunks) }
+            if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
             // Nothing but knowledge: the transaction ends without a write.
             isPostponed = connection.writtenRows == before && batch.isPostponable && unwritten.postponed.count < PostponedRanges.limit
             // Or all that became complete can be told from its rows: a page less to touch.
@@ -360,7 +360,9 @@ struct ApplyBatch {
     func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
         var merger = RowMerger(catalog: store.catalog, clocks: store.clocks, site: site, version: version)
         merger.reversesTies = store.options.reversesTies
-        merger.window = store.tombstoneWindow(written: timestamp)
+        if store.options.forgetsDeletions {
+            merger.times = TombstoneWindow.Times(wall: store.options.wallClock(), written: timestamp.unixNanoseconds)
+        }
         return merger
     }
 

@@ -14,12 +14,17 @@ struct TombstoneWindow {
 
     var reach: Int64 { retention / 2 }
 
-    init(retention: Duration, wall: Int64, written: Int64) {
+    /// `wall` and `written`, which are the same for all tables.
+    struct Times {
+        var wall: Int64
+        var written: Int64 = 0
+    }
+
+    init(retention: Duration, at times: Times) {
         let (seconds, attoseconds) = retention.components
         let nanoseconds = seconds.multipliedReportingOverflow(by: 1_000_000_000)
         self.retention = nanoseconds.overflow ? .max / 4 : min(.max / 4, nanoseconds.partialValue + attoseconds / 1_000_000_000)
-        self.wall = wall
-        self.written = written
+        (wall, written) = (times.wall, times.written)
     }
 
     /// What becomes of an incoming row.
@@ -56,7 +61,8 @@ struct TombstoneWindow {
             verdict = .mergeWithoutTombstone
         }
         guard row.causalLength < collected.length else { return verdict }
-        if isAnotherLife, written <= collected.newest + reach {
+        // What was forgotten under a shorter retention is younger than this one allows, and must not make all that is new seem late.
+        if isAnotherLife, written <= collected.newest + reach, written < wall - reach || written <= collected.newest {
             return .refuse(
                 "table \(table.name): a change that is more than half of the tombstone retention late, of a row that is not here and "
                     + "may have been deleted meanwhile; restore the node that made it from a backup of another one")

@@ -72,7 +72,7 @@ extension Store {
             // One transaction, so that no query sees a value that a later version overwrites. Newest first, so that it is not even written;
             // but where deletions are forgotten, only their order tells a row from its former self.
             let places = try waitingPlaces(onlySwitches: false)
-            changes = try mergeWaiting(options.tombstoneRetention == nil ? places.reversed() : places)
+            changes = try mergeWaiting(options.forgetsDeletions ? places : places.reversed())
             for table in pauses.resumed { pauses.refused[table] = nil }
             (pauses.phase, pauses.resumed, pauses.counted) = (.idle, [], [:])
             upkeepState.schemaChanged()

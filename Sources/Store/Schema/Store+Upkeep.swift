@@ -160,7 +160,7 @@ extension Store {
             }
         } catch {
             // Where deletions are forgotten, their order alone tells a row from its former self: nothing goes before what failed.
-            if options.tombstoneRetention == nil {
+            if !options.forgetsDeletions {
                 upkeepState.hasPassedOver = true
             } else if upkeepState.retried == end {
                 upkeepState.retried = last

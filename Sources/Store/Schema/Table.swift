@@ -69,6 +69,12 @@ final class Table {
     var mayHaveHeld = false
     /// Changes of others wait (`PauseState`). Every way to merge has to ask.
     var isPaused = false
+    /// Nil when deletions are remembered for ever, and at readers.
+    ///
+    /// Where they are forgotten, an insertion leaves a sentinel. Otherwise nothing is left of it once all columns were written anew, and
+    /// who was away meanwhile, be it for seconds, gets changes of a row that is not there, and cannot tell them from those of a row that
+    /// was deleted.
+    var retention: TableRetention?
     /// What is known of tombstones that were removed; nil until it is read.
     var collected: CollectedTombstones?
     /// The statements of the writing connection; readers make their own.

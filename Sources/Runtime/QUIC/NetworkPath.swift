@@ -21,8 +21,15 @@ final class NetworkPath {
     let pointer: UnsafeMutablePointer<ngtcp2_path>
     let local: SocketAddress
     let remote: SocketAddress
+    /// What its packets leave and arrive by.
+    let socket: UDPSocket
 
-    init(local: SocketAddress, remote: SocketAddress) {
+    /// Nil when the socket's family cannot reach the address.
+    init?(from socket: UDPSocket, to address: Address) {
+        guard let local = SocketAddress(socket.localAddress, family: socket.family),
+            let remote = SocketAddress(address, family: socket.family)
+        else { return nil }
+        self.socket = socket
         self.local = local
         self.remote = remote
         pointer = .allocate(capacity: 1)

@@ -40,8 +40,11 @@ public struct QUICKeyPair: Hashable, Sendable {
 
 /// What a QUIC endpoint is told when it is bound. Every bound of the transport is here or in `Limits`.
 public struct QUICConfiguration: Hashable, Sendable {
-    /// The address of the one UDP socket, for both roles. Port 0 lets the system choose.
+    /// The address of the UDP socket, for both roles. Port 0 lets the system choose.
     public var bind: Address
+    /// The address that this endpoint's own calls come from. Where `bind` is no such address, they get a socket of their own, which takes
+    /// no calls. Port 0: any port; a wildcard: any address. Nil: `bind`.
+    public var source: Address?
     /// Who is trusted.
     public var security: QUICSecurity
     /// A connection over which nothing came for this long is lost. Keep-alives are sent at half of it. At least 100 ms.
@@ -105,6 +108,13 @@ public struct QUICConfiguration: Hashable, Sendable {
     public init(bind: Address, security: QUICSecurity) {
         self.bind = bind
         self.security = security
+    }
+
+    /// `source`, unless calls from `bind` come from there as well. One socket is better: a connection then serves both directions.
+    var separateSource: Address? {
+        guard let source else { return nil }
+        let isSameHost = source.isUnspecified || (source.high, source.low) == (bind.high, bind.low)
+        return isSameHost && (source.port == 0 || source.port == bind.port) ? nil : source
     }
 
     /// - Throws: `QUICError.configuration`, naming the value that is out of its bounds.

@@ -46,7 +46,7 @@ struct PacketBatch {
         guard packets > 0 else { return }
         endpoint.send(
             UnsafeRawBufferPointer(start: endpoint.scratch + start, count: end - start), segment: segment, packets: packets,
-            to: connection.path.remote, address: connection.remote, from: connection.source)
+            to: connection.path.remote, address: connection.remote, from: connection.source, over: connection.path.socket)
         start = end
         packets = 0
     }

@@ -22,7 +22,8 @@ extension QUICEndpoint {
         let peer = peer(at: address)
         let isCalled = peer.connections.contains { connection in
             connection.phase == .handshaking
-                || (connection.source == source && now - connection.establishedAt < configuration.connectTimeout)
+                || (connection.path.socket === socket && connection.source == source
+                    && now - connection.establishedAt < configuration.connectTimeout)
         }
         guard !isCalled else { return }
         peer.callBack = QUICPeer.CallBack(source: source)

@@ -23,7 +23,7 @@ extension QUICEndpoint {
         peer.attempts.append(now)
         counters.connectsStarted += 1
         do {
-            let connection = try dial(peer.address, from: peer.callBack?.source, now: now)
+            let connection = try dial(peer.address, callBack: peer.callBack, now: now)
             connection.peer = peer
             peer.add(connection)
             counters.connections += 1
@@ -35,22 +35,24 @@ extension QUICEndpoint {
         }
     }
 
-    private func dial(_ address: Address, from source: Address?, now: Instant) throws(QUICError) -> QUICConnection {
+    private func dial(_ address: Address, callBack: QUICPeer.CallBack?, now: Instant) throws(QUICError) -> QUICConnection {
         guard counters.connections < configuration.connections else {
             throw .configuration("the limit of \(configuration.connections) connections is reached")
         }
-        guard address.canBeDialled, let path = path(to: address) else {
+        // Who is called back has to find the connection under the address that it called.
+        let socket = callBack == nil ? socket(towards: address) : socket
+        guard address.canBeDialled, let path = NetworkPath(from: socket, to: address) else {
             throw .configuration("a socket bound to \(localAddress) cannot reach it")
         }
-        return try QUICConnection(connecting: address, from: source, path: path, endpoint: self, now: now)
+        return try QUICConnection(connecting: address, from: callBack?.source, path: path, endpoint: self, now: now)
     }
 
-    /// The path to a peer; nil when the socket's family cannot reach it.
-    func path(to address: Address) -> NetworkPath? {
-        guard let local = SocketAddress(localAddress, family: socket.family),
-            let remote = SocketAddress(address, family: socket.family)
-        else { return nil }
-        return NetworkPath(local: local, remote: remote)
+    /// The socket to call from. An address of one family says nothing of how the other is reached.
+    private func socket(towards address: Address) -> UDPSocket {
+        guard let callingSocket else { return socket }
+        let source = callingSocket.localAddress
+        let reaches = (source.ipv4 == nil) == (address.ipv4 == nil) || (source.ipv4 == nil && source.isUnspecified)
+        return reaches ? callingSocket : socket
     }
 
     /// Takes note of how far a handshake has come.
@@ -200,7 +202,9 @@ extension QUICEndpoint {
 
     private func send(_ packet: [UInt8], to connection: QUICConnection) {
         packet.withUnsafeBytes {
-            send($0, segment: $0.count, packets: 1, to: connection.path.remote, address: connection.remote, from: connection.source)
+            send(
+                $0, segment: $0.count, packets: 1, to: connection.path.remote, address: connection.remote, from: connection.source,
+                over: connection.path.socket)
         }
     }
 }

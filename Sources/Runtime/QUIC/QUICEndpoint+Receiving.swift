@@ -7,12 +7,12 @@ extension QUICEndpoint {
     /// Packets, or batches of them, that are read in one go; then what came of them is written, and other descriptors have their turn.
     private static let readings = 16
 
-    /// Reads what the socket has, and does one round of writing for all of it.
-    func readSocket() {
+    /// Reads what a socket has, and does one round of writing for all of it.
+    func read(_ socket: UDPSocket) {
         perform {
             for _ in 0..<Self.readings {
                 switch socket.receive() {
-                case .packets(let arrival): received(arrival)
+                case .packets(let arrival): received(arrival, at: socket)
                 case .nothing: return
                 // Of a packet that was sent earlier, as a rule; asking has cleared it.
                 case .failed(let code): logger.debug("QUIC: reading the socket: \(SystemError("recvmsg", code: code).reason)")
@@ -21,17 +21,19 @@ extension QUICEndpoint {
         }
     }
 
-    private func received(_ arrival: UDPInbox.Arrival) {
+    private func received(_ arrival: UDPInbox.Arrival, at socket: UDPSocket) {
         guard !arrival.bytes.isEmpty else { return ignore() }
         var rest = arrival.bytes[...]
         while !rest.isEmpty {
             let packet = UnsafeRawBufferPointer(rebasing: rest.prefix(arrival.segment))
             rest = rest.dropFirst(arrival.segment)
-            receive(packet, from: arrival.remote, to: arrival.local)
+            receive(packet, from: arrival.remote, to: arrival.local, at: socket)
         }
     }
 
-    private func receive(_ packet: UnsafeRawBufferPointer, from remote: Address, to local: Address?) {
+    private func receive(_ packet: UnsafeRawBufferPointer, from remote: Address, to local: Address?, at socket: UDPSocket) {
+        // The other socket may be on a network from which nobody is meant to get in.
+        let takesCalls = socket === self.socket
         counters.packetsReceived += 1
         counters.bytesReceived += UInt64(packet.count)
         // Shorter than the shortest packet, which is a stateless reset.
@@ -39,24 +41,26 @@ extension QUICEndpoint {
         var header = ngtcp2_version_cid()
         switch ngtcp2_pkt_decode_version_cid(&header, base, packet.count, ConnectionID.length) {
         case 0: break
-        case NGTCP2_ERR_VERSION_NEGOTIATION: return offerVersion(header, packet, to: remote, from: local)
+        case NGTCP2_ERR_VERSION_NEGOTIATION where takesCalls: return offerVersion(header, packet, to: remote, from: local)
         default: return ignore()
         }
         guard let id = ConnectionID(UnsafeRawBufferPointer(start: header.dcid, count: header.dcidlen)) else { return ignore() }
         switch routes[id] {
         case .open(let connection):
             // Migration is off: a connection's packets come from where it was made.
-            guard connection.remote == remote else { return ignore() }
+            guard connection.remote == remote, connection.path.socket === socket else { return ignore() }
             connection.care.hasHeard = true
             read(packet, by: connection)
         case .closed(let rest):
             guard rest.remote == remote, let answer = rest.answer() else { return ignore() }
-            self.answer(answer, to: remote, from: local)
+            self.answer(answer, to: remote, from: local, over: socket)
         case nil:
-            if base[0] & 0x80 != 0 {
+            if base[0] & 0x80 == 0 {
+                receiveStray(packet, id: id, from: remote, to: local, answers: takesCalls)
+            } else if takesCalls {
                 accept(packet, from: remote, to: local)
             } else {
-                receiveStray(packet, id: id, from: remote, to: local)
+                ignore()
             }
         }
     }
@@ -77,7 +81,7 @@ extension QUICEndpoint {
 
     /// A short packet of no connection that we know: the end of one that the peer has forgotten, a packet of one that we have
     /// forgotten, or noise.
-    private func receiveStray(_ packet: UnsafeRawBufferPointer, id: ConnectionID, from remote: Address, to local: Address?) {
+    private func receiveStray(_ packet: UnsafeRawBufferPointer, id: ConnectionID, from remote: Address, to local: Address?, answers: Bool) {
         // A stateless reset carries no ID, so each connection with the sender gets to look at it.
         if let peer = peers[remote] {
             for connection in peer.connections where connection.phase != .ended {
@@ -88,7 +92,7 @@ extension QUICEndpoint {
         ignore()
         // The answer is shorter than the packet, so that two endpoints cannot echo for ever. The bit that is fixed in QUIC
         // version 1 tells nothing: the library greases it (RFC 9287).
-        guard packet.count >= 40, answerLimit.take(now: .now) != nil else { return }
+        guard answers, packet.count >= 40, answerLimit.take(now: .now) != nil else { return }
         var token = [UInt8](repeating: 0, count: 16)
         var cid = id.cid
         token.withUnsafeMutableBytes { writeResetToken($0, for: &cid) }
@@ -98,14 +102,14 @@ extension QUICEndpoint {
         let written = ngtcp2_pkt_write_stateless_reset(&reset, reset.count, token, random, random.count)
         guard written > 0 else { return }
         counters.resetsSent += 1
-        answer(Array(reset[..<written]), to: remote, from: local)
+        answer(Array(reset[..<written]), to: remote, from: local, over: socket)
     }
 
     /// A long packet of no connection that we know: perhaps the first of a new one.
     private func accept(_ packet: UnsafeRawBufferPointer, from remote: Address, to local: Address?) {
         var header = ngtcp2_pkt_hd()
         guard ngtcp2_accept(&header, packet.baseAddress?.assumingMemoryBound(to: UInt8.self), packet.count) == 0, !isClosing,
-            let path = path(to: remote)
+            let path = NetworkPath(from: socket, to: remote)
         else { return ignore() }
         guard counters.halfOpen < configuration.halfOpenHandshakes, counters.connections < configuration.connections else {
             counters.handshakesRefused += 1
@@ -160,7 +164,7 @@ extension QUICEndpoint {
             &packet, packet.count, header.version, &theirs, &own, &original, token, Int(tokenLength))
         guard written > 0 else { return ignore() }
         counters.retriesSent += 1
-        answer(Array(packet[..<written]), to: remote, from: local)
+        answer(Array(packet[..<written]), to: remote, from: local, over: socket)
     }
 
     /// A packet of another version of QUIC that is long enough to begin a connection is told which version we speak.
@@ -172,12 +176,12 @@ extension QUICEndpoint {
         let written = ngtcp2_pkt_write_version_negotiation(
             &answer, answer.count, UInt8.random(in: 0...255), header.scid, header.scidlen, header.dcid, header.dcidlen, &versions, 1)
         guard written > 0 else { return }
-        self.answer(Array(answer[..<written]), to: remote, from: local)
+        self.answer(Array(answer[..<written]), to: remote, from: local, over: socket)
     }
 
-    private func answer(_ packet: [UInt8], to remote: Address, from local: Address?) {
+    private func answer(_ packet: [UInt8], to remote: Address, from local: Address?, over socket: UDPSocket) {
         guard remote.canBeDialled, let storage = SocketAddress(remote, family: socket.family) else { return }
-        packet.withUnsafeBytes { send($0, segment: $0.count, packets: 1, to: storage, address: remote, from: local) }
+        packet.withUnsafeBytes { send($0, segment: $0.count, packets: 1, to: storage, address: remote, from: local, over: socket) }
     }
 
     /// The token by which the peer of `id` will recognise a stateless reset of ours.

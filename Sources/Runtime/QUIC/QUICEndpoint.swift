@@ -5,7 +5,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// One UDP socket that speaks QUIC in both roles.
+/// One UDP socket that speaks QUIC in both roles, and a second one where calls are to come from another address.
 ///
 /// Connections are made on demand, one per peer address, and a connection that was accepted from an address serves what is
 /// sent to that address. Confined to one event loop: every member but `bind` and `localAddress` must be used on it (checked).
@@ -32,6 +32,8 @@ public final class QUICEndpoint: @unchecked Sendable {
     let loop: EventLoop
     let logger: Logger
     let socket: UDPSocket
+    /// For calls of ours, where `QUICConfiguration.source` asks for it.
+    let callingSocket: UDPSocket?
     let tls: TLSContext
     private let listener: Listener
 
@@ -51,7 +53,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     private var isWorking = false
     private var isWorkScheduled = false
     private(set) var isClosing = false
-    private var watch: Watch?
+    private var watches: [Watch] = []
     private var sweep: Deadline?
     var care: Deadline?
     private let closed = OneShot<Void>()
@@ -70,11 +72,15 @@ public final class QUICEndpoint: @unchecked Sendable {
     ) throws(QUICError) {
         try configuration.validate()
         tls = try TLSContext(configuration.security)
-        do throws(SystemError) {
-            socket = try UDPSocket(bind: configuration.bind, segmentation: !configuration.disableSegmentationOffload)
-        } catch {
-            throw .bind(configuration.bind, reason: error.reason)
+        func open(_ address: Address) throws(QUICError) -> UDPSocket {
+            do throws(SystemError) {
+                return try UDPSocket(bind: address, segmentation: !configuration.disableSegmentationOffload)
+            } catch {
+                throw .bind(address, reason: error.reason)
+            }
         }
+        socket = try open(configuration.bind)
+        callingSocket = try configuration.separateSource.map(open)
         localAddress = socket.localAddress
         self.configuration = configuration
         self.loop = loop
@@ -115,7 +121,12 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     private func startReading() throws(SystemError) {
         // The socket keeps its endpoint until it is closed.
-        watch = try loop.watch(socket.descriptor, for: .readable) { [self] _ in readSocket() }
+        do throws(SystemError) {
+            for socket in sockets { watches.append(try loop.watch(socket.descriptor, for: .readable) { [self] _ in read(socket) }) }
+        } catch {
+            closeSockets()
+            throw error
+        }
         sweepLater()
         careLater()
     }
@@ -197,7 +208,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     /// Hands packets to the kernel. What it refuses is lost, as on any network, and counted.
     func send(
         _ bytes: UnsafeRawBufferPointer, segment: Int, packets: Int, to remote: SocketAddress, address: Address,
-        from source: Address?
+        from source: Address?, over socket: UDPSocket
     ) {
         switch socket.send(bytes, segment: segment, to: remote, from: source) {
         case .sent:
@@ -269,7 +280,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         perform {
             for connection in openConnections { end(connection, .closed(QUICEndpoint.shuttingDown, "shutting down")) }
         }
-        closeSocket()
+        finishClosing()
     }
 
     /// Closes every connection and tells each peer. What waits for a peer, or is wanted later, makes new ones.
@@ -287,28 +298,29 @@ public final class QUICEndpoint: @unchecked Sendable {
     func abandon() {
         loop.preconditionCurrent()
         isClosing = true
-        unwatch()
-        socket.close()
+        closeSockets()
         perform {
             for connection in openConnections { end(connection, .dropped) }
         }
-        closeSocket()
+        finishClosing()
     }
 
-    private func closeSocket() {
+    private func finishClosing() {
         for peer in peers.values { peer.retry?.cancel() }
         peers.removeAll()
         routes.removeAll()
         sweep?.cancel()
         care?.cancel()
-        unwatch()
-        socket.close()
+        closeSockets()
         closed.complete(())
     }
 
-    private func unwatch() {
-        watch?.cancel()
-        watch = nil
+    private var sockets: [UDPSocket] { [socket] + (callingSocket.map { [$0] } ?? []) }
+
+    private func closeSockets() {
+        for watch in watches { watch.cancel() }
+        watches.removeAll()
+        for socket in sockets { socket.close() }
     }
 
     private var openConnections: [QUICConnection] {

@@ -1,31 +1,42 @@
 import PatinaIO
 import PatinaProtocol
 
-/// An entry of the bootstrap list: an address, or a name to ask the system's resolver for.
+/// An entry of the bootstrap list: an address, or a name to ask the system's resolver for, or a DNS server of its own.
 enum BootstrapEntry: Hashable, Sendable {
     case address(Address)
     case name(host: String, port: UInt16)
+    case asked(host: String, port: UInt16, server: Address)
 
     /// The port of entries that name none.
     static let defaultPort: UInt16 = 4_001
 
     init(_ text: String) throws(RuntimeError) {
-        func refuse(_ reason: String) -> RuntimeError { .bootstrap(entry: text, reason: reason) }
-        guard !text.isEmpty else { throw refuse("it is empty; write host:port") }
-        guard !text.contains("@") else {
-            throw refuse("a DNS server of its own (after @) is not supported; names are resolved by the system")
+        guard let sign = text.firstIndex(of: "@") else {
+            try self.init(text, of: text)
+            return
         }
-        if let address = Address(text) {
+        guard let server = Self.address(String(text[text.index(after: sign)...]), port: NameServer.usualPort), server.port != 0 else {
+            throw .bootstrap(entry: text, reason: "behind @ belongs the IP address of a DNS server, such as 10.0.0.53 or [fd00::53]:5353")
+        }
+        try self.init(String(text[..<sign]), of: text)
+        guard case .name(let host, let port) = self else { return }
+        guard NameQuestion.labels(of: host) != nil else { throw .bootstrap(entry: text, reason: "\"\(host)\" is not a host name") }
+        self = .asked(host: host, port: port, server: server)
+    }
+
+    /// An address with its port, or without: 10.0.0.1, [2001:db8::1], 2001:db8::1.
+    private static func address(_ text: String, port: UInt16) -> Address? {
+        Address(text) ?? Address("\(text):\(port)") ?? Address("[\(text)]:\(port)")
+    }
+
+    /// - Parameter text: what stands before the DNS server in `entry`.
+    private init(_ text: String, of entry: String) throws(RuntimeError) {
+        func refuse(_ reason: String) -> RuntimeError { .bootstrap(entry: entry, reason: reason) }
+        guard !text.isEmpty else { throw refuse("it is empty; write host:port") }
+        if let address = Self.address(text, port: Self.defaultPort) {
             guard address.port != 0 else { throw refuse("port 0 cannot be reached") }
             self = .address(address)
             return
-        }
-        // Addresses without a port: 10.0.0.1, [2001:db8::1], 2001:db8::1.
-        for form in [text, "[\(text)]"] {
-            if let address = Address("\(form):\(Self.defaultPort)") {
-                self = .address(address)
-                return
-            }
         }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count <= 2, let host = parts.first, !host.isEmpty, !host.hasPrefix("[") else {
@@ -67,7 +78,7 @@ struct BootstrapResolver: Sendable {
             entries.compactMap { entry in
                 switch entry {
                 case .address(let address): address
-                case .name: nil
+                case .name, .asked: nil
                 }
             })
     }
@@ -79,7 +90,7 @@ struct BootstrapResolver: Sendable {
         entries.contains { entry in
             switch entry {
             case .address: false
-            case .name: true
+            case .name, .asked: true
             }
         }
     }
@@ -94,7 +105,7 @@ struct BootstrapResolver: Sendable {
         var failures: [(host: String, reason: String)]
     }
 
-    /// Asks the system for all names. Blocks for as long as its resolver takes.
+    /// Asks for all names, and remembers no answer. Blocks for as long as the system's resolver takes, and the DNS servers may.
     func resolve() -> Resolution {
         var addresses: [Address] = []
         var meanings: [[Address]] = []
@@ -105,6 +116,13 @@ struct BootstrapResolver: Sendable {
             case .name(let host, let port):
                 do throws(HostLookup.Failure) { meanings.append(try HostLookup.addresses(of: host, port: port)) } catch {
                     failures.append((host, error.reason))
+                    continue
+                }
+            case .asked(let host, let port, let server):
+                do throws(NameServer.Failure) {
+                    meanings.append(try NameServer(address: server).addresses(of: host, port: port, withIPv6: !isIPv4Only))
+                } catch {
+                    failures.append((host, "the DNS server \(server) \(error.reason)"))
                     continue
                 }
             }

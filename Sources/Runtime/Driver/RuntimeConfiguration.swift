@@ -28,7 +28,7 @@ public struct RuntimeConfiguration: Sendable {
     /// that is a wildcard, an address of one of the machine's interfaces.
     public var advertised: Address?
     /// Where to look for the cluster: `host:port`, `address:port`, `[address]:port`; the port may be left out (4001).
-    /// Names are resolved again and again.
+    /// Names are resolved again and again: by the system, or by the DNS server whose address stands behind an `@`.
     public var bootstrap: [String] = []
 
     /// Whether an entry of `bootstrap` can be understood. Nobody is asked for its name.

@@ -21,10 +21,22 @@ import Testing
     }
 
     @Test(
+        "bootstrap: names with a DNS server of their own (text)",
+        arguments: [
+            ("seed:7000@10.0.0.53", 7_000, "10.0.0.53:53"), ("seed@10.0.0.53:5353", 4_001, "10.0.0.53:5353"),
+            ("seed:1@[fdaa::3]:5353", 1, "[fdaa::3]:5353"), ("seed:1@[fdaa::3]", 1, "[fdaa::3]:53"),
+            ("seed@fdaa::3", 4_001, "[fdaa::3]:53"),
+        ] as [(String, UInt16, String)])
+    func servers(text: String, port: UInt16, server: String) throws {
+        #expect(try BootstrapEntry(text) == .asked(host: "seed", port: port, server: #require(Address(server))))
+        #expect(try BootstrapEntry(text.replacing("seed", with: "10.0.0.1")) == .address(Address(ipv4: 0x0A00_0001, port: port)))
+    }
+
+    @Test(
         "bootstrap: entries that are refused with a reason (text)",
         arguments: [
             "", "host:", ":4001", "host:0", "host:70000", "host:+1", "10.0.0.1:0", "a b:1", "[::1:4001", "h\u{0}st:1", "host:1:2",
-            "host:1@9.9.9.9",
+            "host:1@", "@127.0.0.1", "host:1@dns.example", "host:1@127.0.0.1:0", "a..b:1@127.0.0.1", "host:1@127.0.0.1@127.0.0.1",
         ])
     func refused(text: String) {
         let error = #expect(throws: RuntimeError.self) { try BootstrapEntry(text) }

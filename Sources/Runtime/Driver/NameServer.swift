@@ -1,0 +1,108 @@
+import Glibc
+import PatinaIO
+import PatinaProtocol
+
+/// A DNS server that a bootstrap entry names. It alone is asked, for the name as it stands: no hosts file, no search domains, no cache.
+struct NameServer {
+    /// `reason` goes on from "the DNS server".
+    struct Failure: Error, Equatable { let reason: String }
+
+    static let usualPort: UInt16 = 53
+    /// How often a question is sent as a datagram.
+    private static let attempts = 2
+    /// Bytes of an answer: all that the length before one on a stream can say.
+    private static let answerBytes = 65_535
+
+    let address: Address
+    /// For the answer to one datagram, and for all that happens on a stream.
+    var patience = Duration.seconds(2)
+
+    /// The addresses of a host, at least one, in ascending order: servers take turns with theirs. Blocks.
+    func addresses(of host: String, port: UInt16, withIPv6: Bool) throws(Failure) -> [Address] {
+        guard let name = NameQuestion.labels(of: host) else { throw Failure(reason: "cannot be asked for such a name") }
+        var found: [Address] = []
+        var failure: Failure?
+        // Some servers fail or keep silent where a name has no address of one family.
+        for kind in withIPv6 ? [NameQuestion.Kind.ipv4, .ipv6] : [.ipv4] {
+            do throws(Failure) { found += try addresses(of: name, kind).sorted() } catch { failure = failure ?? error }
+        }
+        guard !found.isEmpty else { throw failure ?? Failure(reason: "knows no \(withIPv6 ? "" : "IPv4 ")address of it") }
+        return found.map { Address(high: $0.high, low: $0.low, port: port) }
+    }
+
+    private func addresses(of name: NameQuestion.Name, _ kind: NameQuestion.Kind) throws(Failure) -> [Address] {
+        var name = name
+        for _ in 0..<NameQuestion.aliasLimit {
+            let answer = try ask(NameQuestion(name: name, kind: kind))
+            switch answer.code {
+            case 0: break
+            case 3: throw Failure(reason: "knows no such name")
+            case 5: throw Failure(reason: "refuses to answer")
+            case let code: throw Failure(reason: "has failed (code \(code))")
+            }
+            // A server may tell an alias, and leave it to us to ask for that.
+            guard answer.addresses.isEmpty, let alias = answer.alias else {
+                return Array(answer.addresses.prefix(BootstrapResolver.addressLimit))
+            }
+            name = alias
+        }
+        throw Failure(reason: "leads from one alias to the next without an end")
+    }
+
+    private func ask(_ question: NameQuestion) throws(Failure) -> NameQuestion.Answer {
+        do throws(SystemError) {
+            let answer = try askByDatagram(question)
+            return answer.isTruncated ? try askByStream(question) : answer
+        } catch {
+            throw Failure(reason: "does not answer: \(error.reason)")
+        }
+    }
+
+    private func askByDatagram(_ question: NameQuestion) throws(SystemError) -> NameQuestion.Answer {
+        let socket = try Sockets.connectDatagrams(to: address)
+        defer { close(socket) }
+        for _ in 0..<Self.attempts {
+            try send(question.bytes, to: socket)
+            let deadline = Instant.now + patience
+            // What is no answer to it may be forged, and must not stand in the way of the real one.
+            while let bytes = try receive(from: socket, until: deadline) {
+                if let answer = question.answer(in: bytes) { return answer }
+            }
+        }
+        throw SystemError("recv", code: ETIMEDOUT)
+    }
+
+    private func askByStream(_ question: NameQuestion) throws(SystemError) -> NameQuestion.Answer {
+        let deadline = Instant.now + patience
+        let socket = try Sockets.connect(to: address, timeout: patience)
+        defer { close(socket) }
+        let asked = question.bytes
+        try send([UInt8(asked.count >> 8), UInt8(asked.count & 0xFF)] + asked, to: socket)
+        var bytes: [UInt8] = []
+        while bytes.count < 2 || bytes.count < 2 + (Int(bytes[0]) << 8 | Int(bytes[1])) {
+            guard let more = try receive(from: socket, until: deadline) else { throw SystemError("recv", code: ETIMEDOUT) }
+            guard !more.isEmpty else { throw SystemError("recv", code: ECONNRESET) }
+            bytes += more
+        }
+        guard let answer = question.answer(in: Array(bytes.dropFirst(2))) else { throw SystemError("recv", code: EBADMSG) }
+        return answer
+    }
+
+    /// A question has room in the buffer of any socket.
+    private func send(_ bytes: [UInt8], to socket: CInt) throws(SystemError) {
+        guard Glibc.send(socket, bytes, bytes.count, CInt(MSG_NOSIGNAL)) == bytes.count else { throw SystemError("send") }
+    }
+
+    /// Nil when the time is over.
+    private func receive(from socket: CInt, until deadline: Instant) throws(SystemError) -> [UInt8]? {
+        var buffer = [UInt8](repeating: 0, count: Self.answerBytes)
+        while case let left = deadline - Instant.now, left > .zero {
+            var wanted = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+            guard poll(&wanted, 1, CInt(clamping: left.milliseconds + 1)) > 0 else { continue }
+            let count = recv(socket, &buffer, Self.answerBytes, CInt(MSG_DONTWAIT))
+            if count >= 0 { return Array(buffer[..<count]) }
+            guard errno == EINTR || errno == EAGAIN else { throw SystemError("recv") }
+        }
+        return nil
+    }
+}

@@ -41,7 +41,26 @@ struct TOMLScanner {
     func error(_ reason: String, at offset: Int? = nil, showing value: String? = nil) -> TOMLError {
         let offset = min(offset ?? position, bytes.count)
         let line = line(at: offset)
-        return TOMLError(line: line, column: offset - lineStarts[line - 1] + 1, reason: reason, value: value)
+        return TOMLError(line: line, column: offset - lineStarts[line - 1] + 1, reason: reason + stray(at: offset), value: value)
+    }
+
+    /// Names what a page or a word processor has put in place of a blank or a quote: the eye does not find it.
+    private func stray(at offset: Int) -> String {
+        guard let scalar = String(decoding: bytes[offset...].prefix(4), as: UTF8.self).unicodeScalars.first, !scalar.isASCII else {
+            return ""
+        }
+        let advice: String
+        switch scalar.properties.generalCategory {
+        case .spaceSeparator, .lineSeparator, .paragraphSeparator: advice = "no plain space: write one"
+        case .initialPunctuation, .finalPunctuation: advice = "no plain quote: write \""
+        case .openPunctuation where scalar.properties.isQuotationMark: advice = "no plain quote: write \""
+        case .dashPunctuation: advice = "no plain hyphen: write -"
+        case .format: advice = "not to be seen: remove it"
+        default: return ""
+        }
+        let number = String(scalar.value, radix: 16, uppercase: true)
+        let name = scalar == "\u{A0}" ? " (no-break space)" : ""
+        return "; here stands U+\(String(repeating: "0", count: max(0, 4 - number.count)))\(number)\(name), which is \(advice)"
     }
 
     /// The line, from 1, that a byte stands in: how many lines start at or before it.

@@ -44,7 +44,7 @@ struct AgentCommand: ParsableCommand {
     var protocolSettingsFile: String?
 
     func run() async throws {
-        var configuration = try global.configuration()
+        var configuration = try global.configuration(for: .agent)
         configuration.clockOffsetFile = clockOffsetFile
         configuration.protocolSettingsFile = protocolSettingsFile
         if let record {

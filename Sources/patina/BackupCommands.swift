@@ -158,7 +158,7 @@ struct RestoreCommand: ParsableCommand {
                 let actor = result.actor.map { "actor \($0.description)" } ?? "a new actor id at the next start"
                 Output.line("\(database): \(before) before, \(result.bytes) bytes now, \(actor)")
             }
-            if let warning = Self.warning(of: database, configuration.database.store.tombstoneRetention) { Output.error(warning) }
+            if let warning = Self.warning(of: database, configuration.database.store) { Output.error(warning) }
         } catch {
             ProgressLine.clear()
             throw Failure("\(error)")
@@ -169,12 +169,17 @@ struct RestoreCommand: ParsableCommand {
 
 extension RestoreCommand {
     /// Nil unless the other nodes may have forgotten deletions of which the database knows nothing.
-    fileprivate static func warning(of database: String, _ retention: Duration?) -> String? {
-        guard let retention, let newest = try? Backup.newestWrite(in: database) else { return nil }
+    fileprivate static func warning(of database: String, _ store: StoreOptions) -> String? {
+        let retentions =
+            (store.tombstoneRetention.map { [("db.tombstone_retention_secs", $0)] } ?? [])
+            + store.tombstoneRules.map { ("reaper.tables.\($0.table).retention", $0.retention) }
+        guard let (key, retention) = retentions.min(by: { $0.1 < $1.1 }), let newest = try? Backup.newestWrite(in: database) else {
+            return nil
+        }
         let age = Duration.nanoseconds(max(0, systemWallClock() - newest))
         guard age > retention / 2 else { return nil }
         return "warning: the newest transaction in the backup is \(age.components.seconds / 3_600) hours old, which is more than half of "
-            + "db.tombstone_retention_secs: rows that were deleted since may stay on this node alone. Unless all nodes go back to this "
+            + "\(key): rows that were deleted since may stay on this node alone. Unless all nodes go back to this "
             + "backup, move \(database) away and let this node join with an empty one"
     }
 

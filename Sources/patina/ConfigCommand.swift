@@ -18,7 +18,7 @@ struct ConfigCheck: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() throws {
-        let configuration = try global.configuration()
+        let configuration = try global.configuration(for: .agent)
         for warning in configuration.warnings { Output.error("warning: \(warning)") }
         let count = configuration.warnings.count
         Output.line(

@@ -44,10 +44,10 @@ struct GlobalOptions: ParsableArguments {
     var adminPath: String?
 
     /// The configuration file with the global options over it.
-    func configuration() throws -> AgentConfiguration {
+    func configuration(for purpose: AgentConfiguration.Purpose = .command) throws -> AgentConfiguration {
         var configuration: AgentConfiguration
         do {
-            configuration = try AgentConfiguration.load(file: configurationPath)
+            configuration = try AgentConfiguration.load(file: configurationPath, for: purpose)
         } catch {
             throw Failure("\(error)")
         }

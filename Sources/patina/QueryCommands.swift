@@ -102,7 +102,9 @@ extension GlobalOptions {
     /// A client of the agent that is meant. The configuration is read when it says where the agent is, or how it is to be spoken to.
     func client() throws -> AgentClient {
         do {
-            if let apiAddr { return try apiAddr.client(beside: (try? AgentConfiguration.load(file: configurationPath))?.api) }
+            if let apiAddr {
+                return try apiAddr.client(beside: (try? AgentConfiguration.load(file: configurationPath, for: .command))?.api)
+            }
             return try configuration().api.client()
         } catch let error as AgentError {
             throw Failure("\(error)")

@@ -224,7 +224,7 @@ struct ConfigurationTests {
     @Test(
         "configuration: a bad value is named with what is allowed",
         arguments: [
-            ("path = \"/data/state.db\"", "path = 3", "patina.toml: db.path is 3, but must be a text in quotes"),
+            ("path = \"/data/state.db\"", "path = [3]", "patina.toml: db.path is [3], but must be a text in quotes"),
             ("path = \"/data/state.db\"", "path = \"\"", "patina.toml: db.path is \"\", but must be a text that is not empty"),
             (
                 "path = \"/data/state.db\"", "path = \"x\"\nsynchronous = \"off\"",
@@ -236,14 +236,14 @@ struct ConfigurationTests {
                     + "or \"[::1]:8080\""
             ),
             ("bind_addr = \"127.0.0.1:8080\"", "bind_addr = [1, 2]", "patina.toml: api.bind_addr is [1, 2], but must be an array of texts"),
-            ("plaintext = true", "plaintext = \"yes\"", "patina.toml: gossip.plaintext is \"yes\", but must be true or false"),
+            ("plaintext = true", "plaintext = \"ja\"", "patina.toml: gossip.plaintext is \"ja\", but must be true or false"),
             (
                 "plaintext = true", "plaintext = true\nmax_mtu = 100",
                 "patina.toml: gossip.max_mtu is 100, but must be an integer from 1200 to 65000"
             ),
             (
-                "plaintext = true", "plaintext = true\nidle_timeout_secs = 1.5",
-                "patina.toml: gossip.idle_timeout_secs is 1.5, but must be an integer from 1 to 86400"
+                "plaintext = true", "plaintext = true\nidle_timeout_secs = -1.5",
+                "patina.toml: gossip.idle_timeout_secs is -1.5, but must be an integer from 0 to 86400"
             ),
             (
                 "plaintext = true", "plaintext = true\nbootstrap = 2026-11-22",
@@ -328,10 +328,8 @@ struct ConfigurationTests {
             Set(try parse(text).warnings) == [
                 "api.pg is accepted, but has no effect in this version",
                 "gossip.broadcast is accepted, but has no effect in this version",
-                "gossip.client_addr is accepted, but has no effect in this version",
                 "perf.processing_queue_len is accepted, but has no effect in this version", "unknown key perf.anything is ignored",
                 "section [telemetry] is accepted, but has no effect in this version",
-                "section [reaper] is accepted, but has no effect in this version",
             ])
     }
 
@@ -354,7 +352,7 @@ struct ConfigurationTests {
         #expect(given.store.tombstoneRetention == .seconds(604_800))
         #expect(given.store.logBytes == 5_120 << 20)
         #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["DB__TOMBSTONE_RETENTION_SECS": "60"]) }
-        #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["PERF__WAL_THRESHOLD_MB": "0"]) }
+        #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["PERF__WAL_THRESHOLD_MB": "-1"]) }
     }
 
     @Test("configuration: tables with keys of their own, and the largest transaction")

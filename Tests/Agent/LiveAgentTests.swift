@@ -169,9 +169,9 @@ struct LiveAgentTests {
             makeFile(broken.database.path, Array(repeating: 0x5A, count: 8_192))
             let garbage = await failure(broken)
             #expect(garbage.hasPrefix("db.path: cannot open the database \(directory)/garbage.db: "))
-            broken.database.path = "\(directory)/nowhere/state.db"
+            broken.database.path = "\(directory)/garbage.db/state.db"
             let missing = await failure(broken)
-            #expect(missing.hasPrefix("db.path: cannot open the database \(directory)/nowhere/state.db: "))
+            #expect(missing.hasPrefix("db.path: cannot open the database \(directory)/garbage.db/state.db: the directory "))
 
             var schema = try configuration(directory)
             schema.database.schemaPaths = ["\(directory)/bad.sql"]

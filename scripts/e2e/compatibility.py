@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import subprocess
 
+import effects
 from doors import Curl
 from expectations import Cluster, admin, ask, command, configured, ends, follow, holds, missing, python, refuses, sql
 from harness import Failure, check, check_equal, run, wait_until
@@ -283,7 +284,8 @@ CHECKS = {
         "ANALYZE": ask(TRANSACTIONS, ["ANALYZE"], '"version":null'),
     },
     "Configuration": {
-        "db.path": holds(lambda cluster: all((agent.directory / "patina.db").exists() for agent in cluster.agents)),
+        "db.path": [holds(lambda cluster: all((agent.directory / "patina.db").exists() for agent in cluster.agents)),
+                    effects.starts_as_corrosion],
         "db.schema_paths": ask(QUERIES, "SELECT count(*) FROM rows", node=2),
         "db.subscriptions_path": holds(lambda cluster: any((cluster.agents[1].directory / "subscriptions").iterdir())),
         "db.cache_size_kib": refuses("db.cache_size_kib", '"much"'),
@@ -295,8 +297,9 @@ CHECKS = {
         "gossip.bind_addr": known(2),
         "gossip.addr": known(3),
         "gossip.external_addr": refuses("gossip.external_addr", '"nowhere"'),
-        "gossip.bootstrap": [known(2), refuses("gossip.bootstrap", '["not a host"]')],
-        "gossip.plaintext": refuses("gossip.plaintext", "true"),
+        "gossip.client_addr": effects.calls_from_client_address,
+        "gossip.bootstrap": [known(2), refuses("gossip.bootstrap", '["not a host"]'), effects.asks_name_server],
+        "gossip.plaintext": [refuses("gossip.plaintext", "true"), effects.starts_as_corrosion],
         "gossip.tls.cert_file": refuses("gossip.tls.cert_file", '"/no-certificate"'),
         "gossip.tls.key_file": refuses("gossip.tls.key_file", '"/no-key"'),
         "gossip.tls.ca_file": refuses("gossip.tls.ca_file", '"/no-authority"'),
@@ -308,8 +311,16 @@ CHECKS = {
         "gossip.max_mtu": refuses("gossip.max_mtu", "5"),
         "gossip.idle_timeout_secs": refuses("gossip.idle_timeout_secs", '"long"'),
         "gossip.disable_gso": refuses("gossip.disable_gso", '"perhaps"'),
-        "perf.wal_threshold_mb": refuses("perf.wal_threshold_mb", "0"),
+        "perf.wal_threshold_mb": refuses("perf.wal_threshold_mb", "-1"),
         "perf.sql_tx_timeout": refuses("perf.sql_tx_timeout", "-1"),
+        "perf.min_sync_backoff": effects.rests_between_comparisons,
+        "perf.max_sync_backoff": refuses("perf.max_sync_backoff", '"long"'),
+        "perf.partial_retry_backoff": refuses("perf.partial_retry_backoff", "-1"),
+        "reaper.tables": effects.forgets_deletions,
+        "reaper.check_interval": effects.forgets_deletions,
+        "reaper.row_limit": effects.forgets_deletions,
+        "reaper.check_orphaned_pks": effects.forgets_deletions,
+        "`\"30\"` for a number, `\"yes\"` for true, 1.5 for 2, 5 for a text": effects.starts_as_corrosion,
         "consul.client": refuses("consul.client.address", '"nowhere"'),
         "admin.uds_path": admin("Ping", "Success", node=2),
         "admin.path": admin("Ping", "Success", node=3),
@@ -398,8 +409,8 @@ CHECKS = {
         "all others": ask("GET /metrics", status=404),
     },
     "The agent": {
-        "a path of `db.schema_paths` does not exist": refuses("db.schema_paths", '["/no-schema"]'),
-        "a schema file has a mistake": schema("\n\nCREATE TABL t;", r"wrong\.sql:3"),
+        "a path of `db.schema_paths` does not exist": [refuses("db.schema_paths", '["/no-schema"]'), effects.starts_as_corrosion],
+        "a schema file has a mistake": [schema("\n\nCREATE TABL t;", r"wrong\.sql:3"), effects.starts_as_corrosion],
         "a second agent opens the same database": holds(
             lambda cluster: ends(cluster, configured(cluster).replace("other.db", "patina.db"), "another agent") is None),
         "SIGTERM, SIGINT": signals,

@@ -84,7 +84,8 @@ class Cluster:
         self.agents = [Agent(workspace, "node-1", authority=self.authority)]
         text = self.agents[0].configuration.read_text()
         self.agents[0].configuration.write_text(
-            text.replace("[api]", "[api]\nmax_body_bytes = 65536").replace("[gossip]", "[gossip]\nmember_id = 7"))
+            text.replace("[api]", "[api]\nmax_body_bytes = 65536").replace("[gossip]", "[gossip]\nmember_id = 7")
+            + '[reaper.tables.rows]\nretention = "30d"\n')
         self.agents[0].start()
         self.keys, self.second_ports = set(), free_ports(2)
         for number, spellings in ((2, {}), (3, SPELLINGS)):

@@ -60,6 +60,8 @@ public struct AgentConfiguration: Sendable {
         public var subscriptionsPath: String?
         /// Has `perf.sql_tx_timeout`.
         public var writer = WriterBounds()
+        /// Has `reaper.check_interval` and `perf.partial_retry_backoff`.
+        public var maintenance = MaintenanceConfiguration()
 
         public init(path: String) {
             self.path = path
@@ -109,8 +111,12 @@ public struct AgentConfiguration: Sendable {
         public var bind: Address
         /// The address that other nodes reach this one at, when it is not the bound one.
         public var external: Address?
-        /// `host:port`, `address:port` or either without the port (4001).
+        /// Where calls of other nodes come from; see `QUICConfiguration.source`.
+        public var source: Address?
+        /// `host:port`, `address:port` or either without the port (4001); behind an `@` the DNS server that is asked for the name.
         public var bootstrap: [String] = []
+        /// Has `perf.min_sync_backoff` and `perf.max_sync_backoff`.
+        public var sync = SyncConfiguration()
         public var security: Security
         /// Agents of different clusters ignore each other.
         public var cluster: UInt16 = 0

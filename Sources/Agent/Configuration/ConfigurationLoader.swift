@@ -12,13 +12,24 @@ extension AgentConfiguration {
     /// Bytes of a configuration file; a larger one is surely something else.
     public static let maximumFileBytes = 4 * 1_024 * 1_024
 
+    /// Who reads a configuration.
+    public enum Purpose: Hashable, Sendable {
+        case agent
+        /// A command that talks to the agent, or works on its database. It does not gossip, and need not be told how.
+        case command
+    }
+
     /// Reads the file, lets the environment override it, and checks everything.
     ///
     /// - Throws: `ConfigurationError`, whose description is one line for people.
     public static func load(
-        file: String = defaultFile, environment: [String: String] = Environment.variables
+        file: String = defaultFile, environment: [String: String] = Environment.variables, for purpose: Purpose = .agent
     ) throws(ConfigurationError) -> AgentConfiguration {
-        var configuration = try parse(text(of: file), file: file, environment: environment)
+        var configuration = try parse(text(of: file), file: file, environment: environment, for: purpose)
+        if configuration.given[["admin", "uds_path"]] == nil {
+            let socket = UsualAdminSocket(database: configuration.database.path)
+            configuration.admin.socketPath = purpose == .agent ? socket.toListen : socket.toAsk
+        }
         configuration.warnings += configuration.exposedFiles(file) + TemplateRule.sharedDestinations(of: configuration.templates)
         return configuration
     }
@@ -34,7 +45,9 @@ extension AgentConfiguration {
             var tree = try canonical(ConfigurationTable(toml: text, file: file), under: [], file: file)
             var warnings: [String] = []
             override(&tree, with: environment, warnings: &warnings)
-            return try ConfigurationReader(tree: tree, file: file).string("admin.uds_path") ?? Admin.defaultSocketPath
+            let reader = ConfigurationReader(tree: tree, file: file)
+            if let named = try reader.string("admin.uds_path") { return named }
+            return (try? reader.string("db.path")).map { UsualAdminSocket(database: $0).toAsk } ?? Admin.defaultSocketPath
         } catch {
             guard text.firstRange(of: "admin") == nil else { throw error }
             return Admin.defaultSocketPath
@@ -61,14 +74,14 @@ extension AgentConfiguration {
 
     /// As `load`, from text. `file` is for messages only.
     public static func parse(
-        _ text: String, file: String, environment: [String: String] = [:]
+        _ text: String, file: String, environment: [String: String] = [:], for purpose: Purpose = .agent, dialect: Dialect = .current
     ) throws(ConfigurationError) -> AgentConfiguration {
         var warnings: [String] = []
         var tree = try canonical(ConfigurationTable(toml: text, file: file), under: [], file: file)
         let hasSecrets = GuardKeys.secrets.contains { tree[KnownKeys.parts($0)] != nil }
         override(&tree, with: environment, warnings: &warnings)
         try report(tree, under: [], file: file, into: &warnings)
-        let reader = ConfigurationReader(tree: tree, file: file)
+        let reader = ConfigurationReader(tree: tree, file: file, dialect: dialect)
 
         guard let path = try reader.string("db.path") else {
             throw reader.missing("db.path", example: "path = \"/var/lib/patina/state.db\"")
@@ -80,14 +93,23 @@ extension AgentConfiguration {
         guard let gossipBind = try reader.address("gossip.bind_addr") else {
             throw reader.missing("gossip.bind_addr", example: "bind_addr = \"10.0.0.1:4001\"")
         }
+        if dialect == .corrosion { try CorrosionRefusals.check(reader) }
+        let security: Security
+        do throws(ConfigurationError) {
+            security = try Self.security(reader, &warnings)
+        } catch {
+            guard purpose == .command else { throw error }
+            // No agent starts with this.
+            security = .server(KeyPair(certificate: "", key: ""), authority: "")
+        }
         var configuration = AgentConfiguration(
-            database: Database(path: path), api: API(bind: bind), gossip: Gossip(bind: gossipBind, security: try security(reader)))
+            database: Database(path: path), api: API(bind: bind), gossip: Gossip(bind: gossipBind, security: security))
         configuration.api.tls = try tls(reader)
         configuration.templates = try templates(reader)
         for setting in Settings.all { try setting.read?(reader, setting.key, &configuration) }
         configuration.hasSecretsInFile = hasSecrets
         configuration.given = tree
-        configuration.warnings = warnings + configuration.openDoors
+        configuration.warnings = warnings + configuration.warnings + configuration.openDoors
         return configuration
     }
 
@@ -104,7 +126,7 @@ extension AgentConfiguration {
         return tls
     }
 
-    private static func security(_ reader: ConfigurationReader) throws(ConfigurationError) -> Security {
+    private static func security(_ reader: ConfigurationReader, _ warnings: inout [String]) throws(ConfigurationError) -> Security {
         let isPlaintext = try reader.boolean("gossip.plaintext") ?? false
         guard reader.has("gossip.tls") else {
             guard isPlaintext else {
@@ -115,7 +137,10 @@ extension AgentConfiguration {
             return .plaintext
         }
         guard !isPlaintext else {
-            throw .conflict(reason: "gossip.plaintext = true contradicts [gossip.tls]; remove one of them", file: reader.file)
+            let reason = "gossip.plaintext = true contradicts [gossip.tls]; remove one of them"
+            guard reader.dialect == .corrosion else { throw .conflict(reason: reason, file: reader.file) }
+            warnings.append("\(reason). As with Corrosion, the certificates are not used, and nobody is verified")
+            return .plaintext
         }
         let server = try keyPair("gossip.tls", "server", reader)
         let authority = try reader.string("gossip.tls.ca_file")

@@ -7,17 +7,17 @@ struct ConfigurationReader {
     let tree: ConfigurationTable
     /// Path of the file, for messages.
     let file: String
+    var dialect = Dialect.current
 
     func has(_ key: String) -> Bool { value(key) != nil }
 
     func string(_ key: String) throws(ConfigurationError) -> String? {
         guard let value = value(key) else { return nil }
-        switch value {
-        case .string(let text), .text(let text, _):
-            guard !text.isEmpty else { throw invalid(key, value, "a text that is not empty") }
-            return text
-        case .integer, .real, .boolean, .array, .table, .other: throw invalid(key, value, "a text in quotes")
-        }
+        // A token has to be what was written, and 1_000 or 1.50 would not be. Corrosion's clients have been given what comes of it.
+        let isExact = dialect == .patina && GuardKeys.isSecret(key)
+        guard let text = isExact ? value.writtenText : value.asText else { throw invalid(key, value, "a text in quotes") }
+        guard !text.isEmpty else { throw invalid(key, value, "a text that is not empty") }
+        return text
     }
 
     /// A text for people, of one line.
@@ -30,7 +30,9 @@ struct ConfigurationReader {
     }
 
     /// One text, or an array of them.
-    func strings(_ key: String) throws(ConfigurationError) -> [String]? {
+    ///
+    /// - Parameter skippingEmpty: empty ones are left out, and no mistake.
+    func strings(_ key: String, skippingEmpty: Bool = false) throws(ConfigurationError) -> [String]? {
         guard let value = value(key) else { return nil }
         let elements: [ConfigurationValue]
         switch value {
@@ -42,6 +44,7 @@ struct ConfigurationReader {
         for element in elements {
             switch element {
             case .string(let text), .text(let text, _):
+                if text.isEmpty, skippingEmpty { continue }
                 guard !text.isEmpty else { throw invalid(key, value, "an array of texts that are not empty") }
                 result.append(text)
             case .integer, .real, .boolean, .array, .table, .other: throw invalid(key, value, "an array of texts")
@@ -52,28 +55,30 @@ struct ConfigurationReader {
 
     func boolean(_ key: String) throws(ConfigurationError) -> Bool? {
         guard let value = value(key) else { return nil }
-        switch value {
-        case .boolean(let flag): return flag
-        case .text(let text, _):
-            switch text.lowercased() {
-            case "true": return true
-            case "false": return false
-            default: throw invalid(key, value, "true or false")
-            }
-        case .string, .integer, .real, .array, .table, .other: throw invalid(key, value, "true or false")
-        }
+        guard let flag = value.asBoolean else { throw invalid(key, value, "true or false") }
+        return flag
     }
 
     func integer(_ key: String, in range: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
+        try integer(key, in: range, told: range)
+    }
+
+    /// For a key of which Corrosion takes more numbers than make sense here: from `least` on each is taken as the nearest that does.
+    func integer(
+        _ key: String, nearestIn range: ClosedRange<Int64>, least: Int64 = 0, _ warnings: inout [String]
+    ) throws(ConfigurationError) -> Int64? {
+        guard let number = try integer(key, in: least...Int64.max, told: range) else { return nil }
+        let nearest = min(max(number, range.lowerBound), range.upperBound)
+        if nearest != number { warnings.append("\(key) is \(number), and works as \(nearest)") }
+        return nearest
+    }
+
+    /// - Parameter told: what an error says is allowed.
+    func integer(_ key: String, in range: ClosedRange<Int64>, told: ClosedRange<Int64>) throws(ConfigurationError) -> Int64? {
         guard let value = value(key) else { return nil }
-        let allowed = "an integer from \(range.lowerBound) to \(range.upperBound)"
-        let number: Int64?
-        switch value {
-        case .integer(let integer): number = integer
-        case .text(let text, _): number = Int64(text)
-        case .string, .real, .boolean, .array, .table, .other: number = nil
+        guard let number = value.asInteger, range.contains(number) else {
+            throw invalid(key, value, "an integer from \(told.lowerBound) \(told.upperBound == .max ? "on" : "to \(told.upperBound)")")
         }
-        guard let number, range.contains(number) else { throw invalid(key, value, allowed) }
         return number
     }
 

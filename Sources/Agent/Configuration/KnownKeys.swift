@@ -24,24 +24,22 @@ enum KnownKeys {
             key("api.authorization.bearer-token", "bearer", "bearer_token"), key("api.tls"), key("gossip.tls"),
             key("api.consul"), key("api.dns"), key("gossip.compression"),
             key("api.dns.service_ttl.*"), key("api.dns.soa.*"), key("gossip.tls.client"), key("template.limits.*"), key("consul.client"),
-            key("consul.client.tls"),
+            key("consul.client.tls"), key("reaper.tables.*"), key("reaper.tables.*.retention"), key("reaper.tables.*.match_filter"),
         ]
 
     private static let accepted: [Key] =
         [
             "api.pg", "api.pg.bind_addr", "api.pg.addr", "api.pg.readonly", "api.pg.tls", "api.pg.tls.cert_file",
-            "api.pg.tls.key_file", "api.pg.tls.ca_file", "api.pg.tls.verify_client", "gossip.client_addr",
+            "api.pg.tls.key_file", "api.pg.tls.ca_file", "api.pg.tls.verify_client",
             "gossip.broadcast", "gossip.broadcast.plumtree", "gossip.broadcast.plumtree.*",
             "gossip.broadcast.plumtree.eager_ratios.*", "perf.apply_channel_len", "perf.changes_channel_len", "perf.empties_channel_len",
             "perf.to_send_channel_len", "perf.notifications_channel_len", "perf.schedule_channel_len", "perf.clearbuf_channel_len",
             "perf.bcast_channel_len", "perf.foca_channel_len", "perf.processing_queue_len",
-            "perf.min_sync_backoff", "perf.max_sync_backoff", "perf.partial_retry_backoff", "perf.apply_queue_timeout",
+            "perf.apply_queue_timeout",
             "perf.apply_queue_min_batch_size", "perf.apply_queue_step_base", "perf.apply_queue_max_batch_size",
             "perf.apply_queue_batch_threshold_ratio", "telemetry.prometheus", "telemetry.prometheus.bind_addr",
             "telemetry.prometheus.addr", "telemetry.open-telemetry", "telemetry.open-telemetry.exporter",
-            "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry", "reaper.tables", "reaper.tables.*",
-            "reaper.tables.*.retention", "reaper.tables.*.match_filter", "reaper.check_interval", "reaper.check_orphaned_pks",
-            "reaper.row_limit",
+            "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry",
         ].map { Key(path: parts($0), aliases: [], use: .accepted) }
 
     static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper"]
@@ -72,7 +70,8 @@ enum KnownKeys {
         guard let last = path.last else { return nil }
         if path.count == 1 { return Spelling.nearest(to: last, among: sections, slips: 1) }
         let parent = Array(path.dropLast())
-        let siblings = all.filter { Array($0.path.dropLast()) == parent && $0.path.last != "*" }
+        let above = find(parent)?.path ?? parent
+        let siblings = all.filter { Array($0.path.dropLast()) == above && $0.path.last != "*" }
         if let near = Spelling.nearest(to: last, among: siblings.compactMap(\.path.last), slips: 1) {
             return (parent + [near]).joined(separator: ".")
         }

@@ -65,12 +65,24 @@ extension Settings {
             text += "\n\(section.isOptional ? "# " : "")\(section.heading)\n"
             for setting in section.settings {
                 let key = setting.key.dropFirst(section.name.count + 1)
-                let meaning = setting.meaning.replacing("`", with: "")
+                let meaning = withoutLinks(setting.meaning).replacing("`", with: "")
                 for line in wrapped(meaning, columns: 100) { text += "# \(line)\n" }
                 text += "\(setting.isInSample && !section.isOptional ? "" : "# ")\(key) = \(setting.value)\n"
             }
         }
         return text
+    }
+
+    /// Whoever has the sample may not have the documentation: of a link its words stay, and nothing of one that only names a page.
+    private static func withoutLinks(_ text: String) -> String {
+        var text = text
+        while let middle = text.firstRange(of: "]("), let open = text[..<middle.lowerBound].lastIndex(of: "["),
+            let close = text[middle.upperBound...].firstIndex(of: ")")
+        {
+            let words = text[text.index(after: open)..<middle.lowerBound]
+            text.replaceSubrange(open...close, with: words.hasSuffix(".md") ? "" : String(words))
+        }
+        return text.replacing(" ()", with: "")
     }
 
     private static func wrapped(_ text: String, columns: Int) -> [String] {

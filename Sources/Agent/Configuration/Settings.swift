@@ -23,7 +23,8 @@ public enum Settings {
         Section(name: "api.consul", isOptional: true, settings: ServiceSettings.consul),
         Section(name: "api.dns", isOptional: true, settings: ServiceSettings.dns), Section(name: "gossip", settings: gossip),
         Section(name: "gossip.compression", settings: compression),
-        Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance), Section(name: "admin", settings: admin),
+        Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
+        Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
         Section(name: "consul", settings: consul),
     ]
@@ -41,7 +42,7 @@ public enum Settings {
     private static let database: [Setting] = [
         Setting(
             "db.path", required: true, "\"/var/lib/patina/state.db\"",
-            "the database file; made when it is missing, in a directory that exists. One of another program "
+            "the database file; made when it is missing, as is its directory. One of another program "
                 + "[is taken over](existing-databases.md)"),
         Setting(
             "db.schema_paths", "[]",
@@ -60,7 +61,7 @@ public enum Settings {
             "db.cache_size_kib", "-1048576", fallback: "`-1048576`, or an eighth of the memory where that is less",
             "page cache of the writing connection: negative in KiB, positive in pages of 4 KiB"
         ) { (reader, key, new) throws(ConfigurationError) in
-            guard let size = try reader.integer(key, in: -1_073_741_824...268_435_456) else { return }
+            guard let size = try reader.integer(key, nearestIn: -1_073_741_824...268_435_456, least: .min, &new.warnings) else { return }
             // SQLite's convention.
             new.database.cacheKiB = Int(size < 0 ? -size : size * 4)
         },
@@ -93,7 +94,7 @@ public enum Settings {
         Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
             "3600 or more, the same on all nodes: deletions are forgotten when they are so old. No node may then be cut off for more than "
-                + "half of it ([tombstones.md](tombstones.md)). Without it they are remembered for ever"
+                + "half of it ([tombstones.md](tombstones.md)). Without it they are remembered for ever. Not for those of `reaper.tables`"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) {
                 new.database.store.tombstoneRetention = .seconds(seconds)
@@ -163,9 +164,16 @@ public enum Settings {
             "the address that other nodes are told"
         ) { (reader, key, new) throws(ConfigurationError) in new.gossip.external = try reader.address(key) },
         Setting(
-            "gossip.bootstrap", "[]", "where to look for the cluster: `host:port`, `address:port`, either without the port (4001)"
+            "gossip.client_addr", "\"10.0.0.1:0\"", fallback: "the bound address",
+            "where this node's calls of others come from; port 0: any. No calls are taken there"
+        ) { (reader, key, new) throws(ConfigurationError) in new.gossip.source = try reader.address(key) },
+        Setting(
+            "gossip.bootstrap", "[]",
+            "where to look for the cluster: `host:port`, `address:port`, either without the port (4001). `host:port@10.0.0.53` asks that "
+                + "DNS server for the name, `@[fd00::53]:5353` one at another port"
         ) { (reader, key, new) throws(ConfigurationError) in
-            guard let bootstrap = try reader.strings(key) else { return }
+            // Scripts that join a list of no peers write an empty entry.
+            guard let bootstrap = try reader.strings(key, skippingEmpty: true) else { return }
             for entry in bootstrap {
                 do throws(RuntimeError) { try RuntimeConfiguration.check(bootstrap: entry) } catch {
                     throw reader.unusable(key, error.description)
@@ -185,7 +193,11 @@ public enum Settings {
         Setting(
             "gossip.member_id", "7", fallback: "none", "0 to 65535; parts a cluster: nodes with another one, or none, are ignored"
         ) { (reader, key, new) throws(ConfigurationError) in
-            new.gossip.member = try reader.integer(key, in: 0...65_535).map { UInt16($0) }
+            guard let number = try reader.integer(key, in: 0...Int64.max, told: 0...65_535) else { return }
+            // As with Corrosion, so that those stay together who were.
+            let member = UInt16(truncatingIfNeeded: number)
+            if member != number { new.warnings.append("\(key) is \(number), and works as \(member): only 16 bits of it count") }
+            new.gossip.member = member
         },
         Setting(
             "gossip.region", ours: true, "\"ams\"", fallback: "none",
@@ -200,14 +212,15 @@ public enum Settings {
             new.gossip.hostName = try reader.name(key, atMost: MemberAttributes.textLimit)
         },
         Setting(
-            "gossip.idle_timeout_secs", "30", "a connection over which nothing came for so long is lost"
+            "gossip.idle_timeout_secs", "30", "a connection over which nothing came for so long is lost, 1 to 86400; 0: the longest"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 1...86_400) { new.gossip.idleTimeout = .seconds(seconds) }
+            guard let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) else { return }
+            new.gossip.idleTimeout = .seconds(seconds == 0 ? 86_400 : seconds)
         },
         Setting(
             "gossip.max_mtu", "1400", fallback: "found out", "bytes of a UDP payload, 1200 to 65000"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let bytes = try reader.integer(key, in: 1_200...65_000) { new.gossip.maximumMTU = Int(bytes) }
+            new.gossip.maximumMTU = try reader.integer(key, nearestIn: 1_200...65_000, least: 1_200, &new.warnings).map { Int($0) }
         },
         Setting(
             "gossip.disable_gso", "false", "hand the kernel each packet by itself"
@@ -315,7 +328,7 @@ public enum Settings {
             "seconds for which a transaction may keep others from writing, merges included, whatever its own timeout, 0 to 86400; then it "
                 + "is ended and taken back. 0: it may for ever"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 0...86_400) {
+            if let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) {
                 new.database.writer.turn = seconds == 0 ? nil : .seconds(seconds)
             }
         },
@@ -325,14 +338,16 @@ public enum Settings {
                 + "warned of: a long read holds it back, or more is written than the disk takes, and then transactions are slowed down. "
                 + "At sixteen times that size queries that hold it back are ended"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let megabytes = try reader.integer(key, in: 1...1_048_576) { new.database.store.logBytes = megabytes << 20 }
+            guard let megabytes = try reader.integer(key, nearestIn: 1...1_048_576, &new.warnings) else { return }
+            new.database.store.logBytes = megabytes << 20
         },
     ]
 
     private static let admin: [Setting] = [
         Setting(
             "admin.uds_path", aliases: ["path"], "\"\(AgentConfiguration.Admin.defaultSocketPath)\"",
-            "the socket that `patina cluster members` asks; mode 0600"
+            "the socket that `patina cluster members` asks; mode 0600, and its directory is made. Without this key, an agent whose user "
+                + "may not make the usual one listens at `db.path` with `-admin.sock` behind it, and commands find it there"
         ) { (reader, key, new) throws(ConfigurationError) in if let path = try reader.string(key) { new.admin.socketPath = path } }
     ]
 

@@ -25,13 +25,17 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.store.builtInTables = ServiceTables.files
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
+    runtime.maintenance = configuration.database.maintenance
     runtime.maintenance.logWarningBytes = 4 * runtime.store.logBytes
     runtime.apply(memory)
     // Each takes two descriptors, and one for each sort.
     runtime.readers.connections = max(4, min(runtime.readers.connections, (OpenFiles.spared - 32) / 3))
     runtime.allowDestructiveSchema = configuration.database.allowDestructiveSchema
-    runtime.schema = try SchemaFiles.load(configuration.database.schemaPaths) { logger.warning("\($0)") }
+    let schema = StartSchema(database: configuration.database, logger: logger)
+    runtime.schema = try schema.files()
     runtime.store.takeOver = .logging(to: logger, for: runtime)
+    runtime.sync = configuration.gossip.sync
+    runtime.quic.source = configuration.gossip.source
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU
     runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload
@@ -46,8 +50,9 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     if let file = configuration.protocolSettingsFile { try runtime.apply(ProtocolSettings(file: file)) }
     if let file = configuration.clockOffsetFile { runtime.store.wallClock = try OffsetClock(file: file).wallClock }
     do {
+        try configuration.database.makeDirectory(logger)
         let spare = SpareRoom(database: configuration.database.path)
-        return try await spare.start(logger) { [runtime] in try await NodeRuntime.start(runtime, logger: logger) }
+        return try await spare.start(logger) { [runtime] in try await schema.start(runtime) }
     } catch let error as StoreError {
         switch error {
         case .schema, .refusedSchema: throw AgentError.schema(reason: error.description)
@@ -57,7 +62,8 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     } catch let error as QUICError {
         switch error {
         case .bind(let address, let reason):
-            throw AgentError.cannotListen(key: "gossip.bind_addr", address: "\(address)", reason: reason)
+            let key = address == configuration.gossip.bind ? "gossip.bind_addr" : "gossip.client_addr"
+            throw AgentError.cannotListen(key: key, address: "\(address)", reason: reason)
         case .file: throw AgentError.configuration(key: "gossip.tls", reason: error.description)
         case .configuration, .library: throw AgentError.configuration(key: "gossip", reason: error.description)
         }
@@ -67,6 +73,18 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
         case .configuration: throw AgentError.configuration(key: "configuration", reason: error.description)
         case .recording: throw AgentError.configuration(key: "--record", reason: error.description)
         }
+    }
+}
+
+extension AgentConfiguration.Database {
+    /// For the agent's user and group, as the files in it. It is said aloud, because a disk that is not mounted looks the same.
+    fileprivate func makeDirectory(_ logger: Logger) throws(AgentError) {
+        guard let directory = Files.parent(of: path), !Files.isDirectory(directory) else { return }
+        do throws(SystemError) { try Files.makeDirectory(directory, mode: 0o750) } catch {
+            throw .database(
+                path: path, reason: "the directory \(directory) cannot be made: \(error.reason); make it, and give it to the agent's user")
+        }
+        logger.notice("made the directory of the database", metadata: ["path": directory])
     }
 }
 

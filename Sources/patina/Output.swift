@@ -20,7 +20,13 @@ enum Output {
 
     /// Data as it is. A terminal shows it at once, and control characters in place of obeying them.
     static func bytes(_ data: [UInt8]) {
-        let bytes = isTerminal ? Array(shown(String(decoding: data, as: UTF8.self)).utf8) : data
+        append(isTerminal ? Array(shown(String(decoding: data, as: UTF8.self)).utf8) : data)
+    }
+
+    /// One line with codes for colours, which a terminal is to obey. Text of strangers in it must have been made visible.
+    static func styled(_ line: String) { append(Array(line.utf8) + [UInt8(ascii: "\n")]) }
+
+    private static func append(_ bytes: [UInt8]) {
         let isFull = buffer.withLock { buffer in
             buffer += bytes
             return buffer.count >= bufferBytes

@@ -1,0 +1,49 @@
+import PatinaAgent
+import PatinaIO
+import PatinaLogging
+
+/// The log of Corrosion's commands: lines on standard output, among the data. Scripts cut off the first line where they expect one, so
+/// there must be neither more nor fewer than there. Called as `patina`, the program has no such log.
+struct CommandLog {
+    /// The part of Corrosion that speaks, as its lines and `RUST_LOG` name it.
+    let target: String
+
+    static let main = CommandLog(target: "corrosion")
+    static let admin = CommandLog(target: "corrosion::admin")
+    static let tls = CommandLog(target: "corrosion::command::tls")
+
+    /// Says what a command did: `lines` in the log when called as `corrosion`, and else `text` on standard error.
+    func say(_ lines: String..., otherwise text: String) {
+        guard Dialect.current == .corrosion else { return Output.error(text) }
+        for line in lines { write(.info, line) }
+    }
+
+    /// One line, if the program is called as `corrosion` and `RUST_LOG` lets it pass.
+    func write(_ level: Logger.Level, _ message: String, fields: KeyValuePairs<String, String> = [:]) {
+        guard Dialect.current == .corrosion, let least = Self.filter.level(for: target), level >= least else { return }
+        let (name, color) =
+            switch level {
+            case .trace: ("TRACE", 35)
+            case .debug: ("DEBUG", 34)
+            case .info, .notice: (" INFO", 32)
+            case .warning: (" WARN", 33)
+            case .error, .critical: ("ERROR", 31)
+            }
+        var line = "\(Self.styled(name, color)) \(Self.styled(target, 2))\(Self.styled(":", 2)) \(Self.shown(message))"
+        for (key, value) in fields { line += " \(Self.styled(key, 3))\(Self.styled("=", 2))\(Self.shown(value))" }
+        Output.styled(line)
+    }
+
+    /// Directives that are not understood are passed over, as there: a command does not fail for its log.
+    private static let filter: LogFilter = {
+        let directives = (Environment.variables["RUST_LOG"] ?? "").split(separator: ",").filter { (try? LogFilter(String($0))) != nil }
+        return (try? LogFilter(directives.joined(separator: ","))) ?? LogFilter()
+    }()
+
+    /// Also into a pipe.
+    private static let usesColors = (Environment.variables["NO_COLOR"] ?? "").isEmpty
+
+    private static func styled(_ text: String, _ code: Int) -> String { usesColors ? "\u{1B}[\(code)m\(text)\u{1B}[0m" : text }
+
+    private static func shown(_ text: String) -> String { VisibleText.shown(text, as: .json, keepsLines: true) }
+}

@@ -82,7 +82,7 @@ public struct Agent: Sendable {
                 reloader.reload()
             } else if foreign.contains(signal) {
                 let name = signal == SIGUSR1 ? "SIGUSR1" : "SIGUSR2"
-                logger.notice("\(name) does nothing here: the log goes to standard error, and SIGHUP reads the files again")
+                logger.notice("\(name) does nothing here: the log has no file of its own, and SIGHUP reads the files again")
             } else {
                 end.complete(())
             }

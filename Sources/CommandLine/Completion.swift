@@ -6,8 +6,8 @@ enum Completion {
     static let files = ":files"
 
     /// One candidate a line: the word and, behind a tab, what it means.
-    static func answer(to words: ArraySlice<String>, root: any ParsableCommand.Type) -> String {
-        var level = Level(root: root)
+    static func answer(to words: ArraySlice<String>, root: any ParsableCommand.Type, manner: Manner) -> String {
+        var level = Level(root: root, manner: manner)
         var awaiting: Level.Entry?
         var arguments = 0
         var isLiteral = false
@@ -43,7 +43,7 @@ enum Completion {
     private static func values(of entry: Level.Entry) -> String { entry.parameter.isText ? files : "" }
 
     private static func options(of level: Level) -> [(String, String)] {
-        (level.entries + level.common).filter(\.isVisible).flatMap { entry in
+        level.offered.flatMap { entry in
             entry.names.filter { $0.hasPrefix("--") }.map { ($0, entry.parameter.help.abstract) }
         }
     }

@@ -31,6 +31,11 @@ extension UInt64: ExpressibleByArgument {
     public static var expectation: String? { "a whole number, 0 or more" }
 }
 
+extension UInt16: ExpressibleByArgument {
+    public init?(argument: String) { self.init(argument) }
+    public static var expectation: String? { "a whole number from 0 to 65535" }
+}
+
 extension Double: ExpressibleByArgument {
     public init?(argument: String) { self.init(argument) }
     public static var expectation: String? { "a number" }

@@ -14,7 +14,7 @@ struct HelpText {
         if !configuration.discussion.isEmpty { parts.append(broken(configuration.discussion)) }
         parts.append(broken(level.usage, after: "USAGE: ", indentation: 7))
 
-        let entries = (level.entries + level.common).filter(\.isVisible)
+        let entries = level.offered
         parts.append(section("ARGUMENTS", entries.filter { $0.parameter.kind == .argument }))
         let options = entries.filter { $0.parameter.kind != .argument }
         var titles: [String] = []
@@ -40,16 +40,21 @@ struct HelpText {
     /// A name and, from a fixed column on, what it means; below the name when that is too long.
     private func row(_ name: String, _ explanation: String) -> String {
         let lines = broken(
-            explanation.split(separator: " "), after: String(repeating: " ", count: Self.indentation), indentation: Self.indentation)
+            named(explanation).split(separator: " "), after: String(repeating: " ", count: Self.indentation), indentation: Self.indentation)
         guard name.count + 4 <= Self.indentation else { return "  \(name)\n\(lines)" }
         return "  \(name)" + lines.dropFirst(name.count + 2)
     }
 
     /// Paragraphs with line ends where they would be wider than the terminal.
     private func broken(_ text: String) -> String {
-        text.split(separator: "\n", omittingEmptySubsequences: false).map { broken($0.split(separator: " "), after: "", indentation: 0) }
-            .joined(separator: "\n")
+        named(text).split(separator: "\n", omittingEmptySubsequences: false).map {
+            broken($0.split(separator: " "), after: "", indentation: 0)
+        }
+        .joined(separator: "\n")
     }
+
+    /// Commands that the text names are to be typed as this one was.
+    private func named(_ text: String) -> String { text.replacing("\(level.declaredName) ", with: "\(level.path[0]) ") }
 
     /// Words in a row, and on to the next line where it would be too wide.
     private func broken(_ words: [some StringProtocol], after beginning: String, indentation: Int) -> String {

@@ -4,7 +4,7 @@ struct Level {
     struct Entry {
         let parameter: DeclaredParameter
         /// With dashes, the most telling one last; none for an argument.
-        let names: [String]
+        var names: [String]
         let valueName: String
         /// The heading in the help; empty for the common one.
         let section: String
@@ -32,6 +32,9 @@ struct Level {
     /// What every command understands.
     let common: [Entry]
     let options: CommonOptions
+    let manner: Manner
+    /// What the declarations call the program.
+    let declaredName: String
     /// What may be typed here although it is declared further up: a group lets it through to its commands.
     private let passed: [Entry]
     private let groups: [DeclaredGroup]
@@ -39,24 +42,38 @@ struct Level {
     var configuration: CommandConfiguration { type(of: command).configuration }
     var subcommands: [any ParsableCommand.Type] { configuration.subcommands }
 
-    init(root: any ParsableCommand.Type) {
+    /// What help and completions name.
+    var offered: [Entry] {
+        let inherited = manner.followsClap ? passed.filter { entry in !entries.contains { $0.names == entry.names } } : []
+        return (entries + inherited + common).filter(\.isVisible)
+    }
+
+    init(root: any ParsableCommand.Type, manner: Manner = .own) {
         let options = CommonOptions()
-        var common = Declarations()
-        common.collect(options, section: "")
-        self.init(root, path: [root.configuration.commandName], common: common.entries, options: options, passed: [], groups: [])
+        var declarations = Declarations()
+        declarations.collect(options, section: "")
+        var common = declarations.entries
+        if manner.followsClap, let index = common.firstIndex(where: { $0.names == ["--version"] }) {
+            common[index].names.insert("-V", at: 0)
+        }
+        let name = root.configuration.commandName
+        self.init(
+            root, path: [manner.name ?? name], common: common, options: options, manner: manner, declaredName: name, passed: [], groups: [])
     }
 
     /// The level of one of the subcommands; nil when there is none with this name.
     func descended(to word: String) -> Level? {
         guard let next = subcommands.first(where: { $0.configuration.commandName == word }) else { return nil }
         // Completions are the program's, not a command's.
-        let common = common.filter { $0.parameter.kind == .flag }
-        return Level(next, path: path + [word], common: common, options: options, passed: passed + entries, groups: groups)
+        let common = common.filter { $0.parameter.kind == .flag && !(manner.followsClap && $0.names.contains("--version")) }
+        return Level(
+            next, path: path + [word], common: common, options: options, manner: manner, declaredName: declaredName,
+            passed: passed + entries, groups: groups)
     }
 
     private init(
-        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, passed: [Entry],
-        groups: [DeclaredGroup]
+        _ type: any ParsableCommand.Type, path: [String], common: [Entry], options: CommonOptions, manner: Manner, declaredName: String,
+        passed: [Entry], groups: [DeclaredGroup]
     ) {
         let command = type.init()
         var declarations = Declarations(groups: groups)
@@ -65,9 +82,11 @@ struct Level {
         self.path = path
         self.common = common
         self.options = options
+        self.manner = manner
+        self.declaredName = declaredName
         self.entries = declarations.entries
         self.groups = declarations.groups
-        self.passed = type.configuration.subcommands.isEmpty ? [] : passed
+        self.passed = type.configuration.subcommands.isEmpty && !manner.followsClap ? [] : passed
         let names = (entries + common).flatMap(\.names)
         precondition(Set(names).count == names.count, "two options of '\(path.joined(separator: " "))' have the same name")
     }

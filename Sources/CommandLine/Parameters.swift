@@ -75,6 +75,11 @@ public final class Option<Value>: DeclaredValue<Value> {
         }
     }
 
+    /// An option that must be there.
+    public init(name: NameSpecification = .long, help: ArgumentHelp) where Value: ExpressibleByArgument {
+        super.init(.option, name, help, initial: nil, isText: Value.isText) { text, _ in try Value.parsed(text) }
+    }
+
     /// An option that may be left out.
     public init<Given: ExpressibleByArgument>(name: NameSpecification = .long, help: ArgumentHelp) where Value == Given? {
         super.init(.option, name, help, initial: .some(nil), isText: Given.isText) { text, _ in try Given.parsed(text) }
@@ -103,6 +108,11 @@ public final class Argument<Value>: DeclaredValue<Value> {
     /// An argument that must be there.
     public init(help: ArgumentHelp) where Value: ExpressibleByArgument {
         super.init(.argument, [], help, initial: nil, isText: Value.isText) { text, _ in try Value.parsed(text) }
+    }
+
+    /// An argument that may be left out; the last one.
+    public init<Given: ExpressibleByArgument>(help: ArgumentHelp) where Value == Given? {
+        super.init(.argument, [], help, initial: .some(nil), isText: Given.isText) { text, _ in try Given.parsed(text) }
     }
 
     /// One argument or more, up to the end.

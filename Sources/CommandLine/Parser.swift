@@ -20,9 +20,11 @@ extension ParsableCommand {
     /// - Parameters:
     ///   - arguments: the words behind the program's name.
     ///   - columns: how wide help may be.
-    public static func parse(_ arguments: [String], columns: Int = Terminal.columns) throws(UsageError) -> ParsedCommand {
-        if arguments.first == Completion.request { return .show(Completion.answer(to: arguments.dropFirst(), root: self)) }
-        var parser = Parser(root: self, arguments: arguments, columns: columns)
+    public static func parse(
+        _ arguments: [String], columns: Int = Terminal.columns, manner: Manner = .own
+    ) throws(UsageError) -> ParsedCommand {
+        if arguments.first == Completion.request { return .show(Completion.answer(to: arguments.dropFirst(), root: self, manner: manner)) }
+        var parser = Parser(root: self, arguments: arguments, columns: columns, manner: manner)
         return try parser.run()
     }
 }
@@ -45,14 +47,16 @@ private struct Parser {
     private let columns: Int
     /// Arguments that this level got.
     private var argumentCount = 0
+    /// Options and flags that this level got.
+    private var given: Set<[String]> = []
     /// True behind `--`: what comes now is no option, whatever it looks like.
     private var isLiteral = false
     /// True behind the word `help`, which explains the command that follows.
     private var isExplaining = false
 
-    init(root: any ParsableCommand.Type, arguments: [String], columns: Int) {
+    init(root: any ParsableCommand.Type, arguments: [String], columns: Int, manner: Manner) {
         self.root = root
-        level = Level(root: root)
+        level = Level(root: root, manner: manner)
         rest = arguments[...]
         self.columns = columns
     }
@@ -60,7 +64,7 @@ private struct Parser {
     mutating func run() throws(UsageError) -> ParsedCommand {
         do {
             while let word = rest.popFirst() {
-                if isLiteral || !word.looksLikeOption {
+                if isLiteral || !isOption(word) {
                     try takeArgument(word)
                 } else if word == "--" {
                     isLiteral = true
@@ -87,11 +91,13 @@ private struct Parser {
     /// What one of the common options asks for.
     private var answer: String? {
         if level.options.help { return help }
-        if level.options.version { return root.configuration.version }
+        if level.options.version { return level.manner.version ?? root.configuration.version }
         return level.options.generateCompletionScript?.script(for: level.path[0])
     }
 
     // MARK: Words
+
+    private func isOption(_ word: String) -> Bool { level.manner.followsClap ? word.hasPrefix("-") && word != "-" : word.looksLikeOption }
 
     private mutating func takeArgument(_ word: String) throws(Mistake) {
         guard level.subcommands.isEmpty else { return try descend(word) }
@@ -103,6 +109,7 @@ private struct Parser {
     private mutating func descend(_ word: String) throws(Mistake) {
         if let next = level.descended(to: word) {
             level = next
+            given = []
         } else if word == "help" {
             isExplaining = true
         } else {
@@ -141,7 +148,7 @@ private struct Parser {
 
     /// The value of an option that stands in the next word.
     private mutating func next(for entry: Level.Entry) throws(Mistake) -> String {
-        guard let word = rest.first, !word.looksLikeOption else {
+        guard let word = rest.first, !isOption(word) else {
             var message = "missing value for '\(entry.spelling)'"
             if let word = rest.first, word != "--", level.entry(named: word) == nil {
                 message += "; one that begins with a dash is written \(entry.names.last ?? "")='\(word)'"
@@ -152,7 +159,10 @@ private struct Parser {
         return word
     }
 
-    private func give(_ text: String, to entry: Level.Entry) throws(Mistake) {
+    private mutating func give(_ text: String, to entry: Level.Entry) throws(Mistake) {
+        if level.manner.followsClap, entry.parameter.kind != .argument, !entry.parameter.isRepeated, !given.insert(entry.names).inserted {
+            throw Mistake("'\(entry.spelling)' is given more than once", about: entry)
+        }
         do {
             try entry.parameter.take(text)
         } catch {
@@ -161,7 +171,7 @@ private struct Parser {
     }
 
     private func unknown(_ name: String) -> Mistake {
-        let names = (level.entries + level.common).filter(\.isVisible).flatMap(\.names).filter { $0.hasPrefix("--") }
+        let names = level.offered.flatMap(\.names).filter { $0.hasPrefix("--") }
         let meant = name.hasPrefix("--") ? Spelling.nearest(to: name, among: names) : nil
         return Mistake("unknown option '\(name)'\(meant.map { "; did you mean '\($0)'?" } ?? "")")
     }

@@ -33,16 +33,23 @@ public final class AgentLog: Sendable {
     /// - Parameters:
     ///   - colors: used only when the output is a terminal.
     ///   - output: takes one finished line with its line feed; standard error when nil.
-    public init(
+    public convenience init(
         filter: LogFilter, format: Format = .plaintext, colors: Bool = true,
         output: (@Sendable ([UInt8]) -> Void)? = nil
     ) {
+        self.init(filter: filter, format: format, colors: colors, isCorrosions: false, output: output)
+    }
+
+    /// - Parameter isCorrosions: to standard output, and with the five levels that Corrosion has.
+    package init(filter: LogFilter, format: Format, colors: Bool, isCorrosions: Bool, output: (@Sendable ([UInt8]) -> Void)? = nil) {
         state = Mutex(State(filter: filter, initial: filter))
-        let usesColors = colors && format == .plaintext && output == nil && isatty(STDERR_FILENO) == 1
-        let layout = LineLayout(format: format, usesColors: usesColors)
+        let descriptor = isCorrosions ? STDOUT_FILENO : STDERR_FILENO
+        let usesColors = colors && format == .plaintext && output == nil && isatty(descriptor) == 1
+        let layout = LineLayout(format: format, usesColors: usesColors, isCorrosions: isCorrosions)
+        let stream = isCorrosions ? "standard output" : "standard error"
         self.layout = layout
         destination =
-            if let output { .closure(output) } else { .lines(LineWriter(descriptor: STDERR_FILENO) { layout.line(.lost($0)) }) }
+            if let output { .closure(output) } else { .lines(LineWriter(descriptor: descriptor) { layout.line(.lost($0, at: stream)) }) }
     }
 
     /// The filter of the environment: `PATINA_LOG`, `RUST_LOG` or `LOG_LEVEL`, in this order; `info` when none is set.

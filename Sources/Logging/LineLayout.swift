@@ -7,6 +7,8 @@ import PatinaJSON
 struct LineLayout: Sendable {
     let format: AgentLog.Format
     let usesColors: Bool
+    /// Levels have the names that readers of Corrosion's log know.
+    var isCorrosions = false
 
     /// The finished line, its line feed included.
     func line(_ record: Logger.Record) -> [UInt8] {
@@ -14,11 +16,11 @@ struct LineLayout: Sendable {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         let stamp = timestamp(time)
+        let name = isCorrosions ? record.level.nameInCorrosion : record.level.rawValue.uppercased()
         var line: [UInt8]
         switch format {
         case .plaintext:
-            let name = record.level.rawValue.uppercased()
-            let padded = String(repeating: " ", count: max(0, 8 - name.count)) + name
+            let padded = String(repeating: " ", count: max(0, (isCorrosions ? 5 : 8) - name.count)) + name
             let shown = usesColors ? "\u{1B}[\(record.level.color)m\(padded)\u{1B}[0m" : padded
             var text = "\(stamp) \(shown) \(record.label): \(VisibleText.shown(record.message))"
             for (key, value) in metadata { text += " \(key)=\(VisibleText.shown(value))" }
@@ -28,7 +30,7 @@ struct LineLayout: Sendable {
             writer.raw("{\"timestamp\":")
             writer.string(stamp)
             writer.raw(",\"level\":")
-            writer.string(record.level.rawValue.uppercased())
+            writer.string(name)
             writer.raw(",\"target\":")
             writer.string(record.label)
             writer.raw(",\"fields\":{\"message\":")
@@ -49,14 +51,25 @@ struct LineLayout: Sendable {
 
 extension Logger.Record {
     /// What stands where lines are missing.
-    static func lost(_ count: Int) -> Logger.Record {
+    static func lost(_ count: Int, at stream: String = "standard error") -> Logger.Record {
         Logger.Record(
-            level: .warning, label: "patina.log", message: "log lines are missing: standard error took none",
+            level: .warning, label: "patina.log", message: "log lines are missing: \(stream) took none",
             metadata: ["count": "\(count)"])
     }
 }
 
 extension Logger.Level {
+    /// The nearest of Corrosion's five.
+    package var nameInCorrosion: String {
+        switch self {
+        case .trace: "TRACE"
+        case .debug: "DEBUG"
+        case .info, .notice: "INFO"
+        case .warning: "WARN"
+        case .error, .critical: "ERROR"
+        }
+    }
+
     fileprivate var color: String {
         switch self {
         case .trace, .debug: "2"

@@ -98,7 +98,7 @@ public enum DatabaseLook {
         }
     }
 
-    private static func open(_ path: String) throws(StoreError) -> Connection {
+    static func open(_ path: String) throws(StoreError) -> Connection {
         guard access(path, F_OK) == 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): there is no such file", sql: nil) }
         var log = stat()
         // Without a log the file is all there is, and reading it leaves nothing beside it.

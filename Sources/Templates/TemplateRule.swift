@@ -63,8 +63,8 @@ extension ScriptLimits {
 }
 
 /// A command line as a shell would cut it: white space separates, quotes and backslashes keep it. Nothing is expanded.
-enum ShellWords {
-    static func split(_ text: String) throws(TemplateFault) -> [String] {
+package enum ShellWords {
+    package static func split(_ text: String) throws(TemplateFault) -> [String] {
         var words: [String] = []
         var word: String?
         var quote: Character?

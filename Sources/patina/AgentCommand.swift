@@ -9,7 +9,7 @@ struct AgentCommand: ParsableCommand {
         commandName: "agent",
         abstract: "Runs an agent until SIGTERM or SIGINT.",
         discussion: """
-            It logs to standard error; PATINA_LOG or RUST_LOG sets the level (trace, debug, info, warning, error). A signal makes \
+            It logs to standard error, or called as corrosion to standard output; PATINA_LOG or RUST_LOG sets the level (trace, debug, info, warning, error). A signal makes \
             it leave the cluster, finish its commits and exit with 0 within 5 seconds; it exits with 1 when it cannot start or its storage \
             fails.
             """)
@@ -54,8 +54,7 @@ struct AgentCommand: ParsableCommand {
             configuration.recording = recording
         }
         do {
-            let log = AgentLog(
-                filter: try AgentLog.filter(), format: configuration.log.format, colors: configuration.log.colors)
+            let log = try startLog(configuration)
             if untilInputEnds { stopWhenInputEnds() }
             Orphans.lookAfter()
             var agent = Agent(configuration: configuration, log: log)
@@ -63,9 +62,27 @@ struct AgentCommand: ParsableCommand {
             try await agent.run()
         } catch let error as AgentError where error.asksForRestart {
             throw Failure(startAgain(after: error))
+        } catch let error as AgentError where Dialect.current == .corrosion {
+            switch error {
+            // There these are panics, with the exit code of one.
+            case .cannotListen, .database, .configuration: throw Failure("could not start agent: \(error)", code: 101)
+            case .schema, .storageFailed, .shutdownTimedOut: throw Failure("\(error)")
+            }
         } catch {
             throw Failure("\(error)")
         }
+    }
+
+    /// A filter that is not understood keeps Patina from starting, and not Corrosion.
+    private func startLog(_ configuration: AgentConfiguration) throws -> AgentLog {
+        let (format, colors) = (configuration.log.format, configuration.log.colors)
+        guard Dialect.current == .corrosion else { return AgentLog(filter: try AgentLog.filter(), format: format, colors: colors) }
+        var filter = LogFilter()
+        do { filter = try AgentLog.filter() } catch { Output.error("While parsing env filters: \(error), using default") }
+        let log = AgentLog(filter: filter, format: format, colors: colors, isCorrosions: true)
+        log.logger(label: "corrosion::command::agent").info("Starting Corrosion Agent v\(Version.corrosion)")
+        log.logger(label: "patina.agent").info("Patina \(Version.current) takes the place of Corrosion")
+        return log
     }
 
     /// Puts a new agent in the place of this process, which has closed everything. Returns only when that fails, and says why.

@@ -34,10 +34,12 @@ struct BackupCommand: ParsableCommand {
     @Flag(help: "Compress what goes to standard output with zstd; 'patina restore' knows it by its first bytes.")
     var compress = false
 
-    @OptionGroup var output: JSONOption
+    @OptionGroup var format: FormatOptions
 
     func validate() throws {
-        if path == "-", output.json { throw ValidationError("--json has no place when the backup goes to standard output.") }
+        if path == "-", format.isChosen {
+            throw ValidationError("--\(format.json ? "json" : "csv") has no place when the backup goes to standard output.")
+        }
         if path != "-", compress { throw ValidationError("--compress is for streams: 'patina backup - --compress > \(path)'.") }
         if path == "-", isatty(STDOUT_FILENO) == 1 { throw ValidationError("A backup is not for a terminal: redirect standard output.") }
     }
@@ -54,13 +56,7 @@ struct BackupCommand: ParsableCommand {
             let report = try Backup.write(.file(database), to: path, progressed: ProgressLine("copied").show)
             if Dialect.current == .corrosion { try Backup.addCorrosionState(to: path) }
             ProgressLine.clear()
-            if output.json {
-                var members: [(String, JSONValue)] = [("path", .string(path)), ("bytes", .integer(report.bytes))]
-                if let actor = report.actor { members.append(("actor_id", .string(actor.description))) }
-                output.print(members)
-            } else {
-                Output.line("\(path): \(report.bytes) bytes")
-            }
+            tell(bytes: report.bytes, actor: report.actor)
         } catch {
             ProgressLine.clear()
             throw Failure("\(error)")
@@ -88,13 +84,16 @@ struct BackupCommand: ParsableCommand {
         }
         let file = SnapshotFile(path: path + ".partial")
         try await client.receiveSnapshot { try file.take($0) }
-        let bytes = try file.finish(as: path)
-        if output.json {
-            output.print([("path", .string(path)), ("bytes", .integer(bytes))])
-        } else {
-            Output.line("\(path): \(bytes) bytes")
+        tell(bytes: try file.finish(as: path), actor: nil)
+    }
+
+    private func tell(bytes: Int64, actor: ActorID?) {
+        if format.dialect == .corrosion {
+            return CommandLog.main.write(.info, "Successfully cleaned for restoration and backed up database to \(path)")
         }
-        Output.flush()
+        var members: [(String, JSONValue)] = [("path", .string(path)), ("bytes", .integer(bytes))]
+        if let actor { members.append(("actor_id", .string(actor.description))) }
+        format.print(report: members) { Output.line("\(path): \(bytes) bytes") }
     }
 }
 
@@ -128,11 +127,12 @@ struct RestoreCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Write as this actor from now on. No other agent may.", valueName: "uuid"))
     var actorId: String?
 
-    @OptionGroup var output: JSONOption
+    @OptionGroup var format: FormatOptions
 
     func validate() throws {
         guard let actorId else { return }
-        if selfActorId { throw ValidationError("--self-actor-id and --actor-id exclude each other.") }
+        // Corrosion takes both, and goes by the id.
+        if selfActorId, Dialect.current == .patina { throw ValidationError("--self-actor-id and --actor-id exclude each other.") }
         guard ActorID(actorId) != nil else {
             throw ValidationError("'\(actorId)' is no actor id, such as 6c1f8a52-3e0b-4f57-9d44-2b9a7c0e5d13.")
         }
@@ -140,25 +140,19 @@ struct RestoreCommand: ParsableCommand {
 
     func run() async throws {
         let configuration = try global.configuration()
-        let identity: Backup.Identity = selfActorId ? .ofDatabase : actorId.flatMap { ActorID($0) }.map { .actor($0) } ?? .fresh
+        let identity: Backup.Identity = actorId.flatMap { ActorID($0) }.map { .actor($0) } ?? (selfActorId ? .ofDatabase : .fresh)
         let database = configuration.database.path
         if await AdminClient(path: configuration.admin.socketPath).isAnswered() {
+            if Dialect.current == .corrosion { throw Failure("corrosion is currently running, shut it down before restoring!") }
             throw Failure("\(BackupError.running(database: database))")
         }
         do {
             let result = try restore(to: database, as: identity)
             ProgressLine.clear()
-            if output.json {
-                output.print([
-                    ("database", .string(database)), ("bytes_before", result.bytesBefore.map { .integer($0) } ?? .null),
-                    ("bytes", .integer(result.bytes)), ("actor_id", result.actor.map { .string($0.description) } ?? .null),
-                ])
-            } else {
-                let before = result.bytesBefore.map { "\($0) bytes" } ?? "nothing"
-                let actor = result.actor.map { "actor \($0.description)" } ?? "a new actor id at the next start"
-                Output.line("\(database): \(before) before, \(result.bytes) bytes now, \(actor)")
-            }
+            tell(result, of: database)
             if let warning = Self.warning(of: database, configuration.database.store) { Output.error(warning) }
+        } catch BackupError.sameFile where format.dialect == .corrosion && identity == .fresh {
+            CommandLog.main.write(.info, "reused the db path, not copying database into place")
         } catch {
             ProgressLine.clear()
             throw Failure("\(error)")
@@ -168,6 +162,20 @@ struct RestoreCommand: ParsableCommand {
 }
 
 extension RestoreCommand {
+    fileprivate func tell(_ result: Backup.Restoration, of database: String) {
+        if format.dialect == .corrosion {
+            return CommandLog.main.write(.info, "successfully restored! old size: \(result.bytesBefore ?? 0), new size: \(result.bytes)")
+        }
+        format.print(report: [
+            ("database", .string(database)), ("bytes_before", result.bytesBefore.map { .integer($0) } ?? .null),
+            ("bytes", .integer(result.bytes)), ("actor_id", result.actor.map { .string($0.description) } ?? .null),
+        ]) {
+            let before = result.bytesBefore.map { "\($0) bytes" } ?? "nothing"
+            let actor = result.actor.map { "actor \($0.description)" } ?? "a new actor id at the next start"
+            Output.line("\(database): \(before) before, \(result.bytes) bytes now, \(actor)")
+        }
+    }
+
     /// Nil unless the other nodes may have forgotten deletions of which the database knows nothing.
     fileprivate static func warning(of database: String, _ store: StoreOptions) -> String? {
         let retentions =
@@ -198,17 +206,6 @@ extension RestoreCommand {
     }
 }
 
-/// `--json`: one document for programs in place of a line for people.
-struct JSONOption: ParsableArguments {
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
-
-    func print(_ members: [(String, JSONValue)]) {
-        let object = JSONValue.object(members.map { JSONValue.Member($0.0, $0.1) })
-        Output.line(String(decoding: object.json(), as: UTF8.self))
-    }
-}
-
 /// One line on a terminal's standard error that is written over and over.
 struct ProgressLine {
     private let what: String
@@ -233,7 +230,7 @@ struct ProgressLine {
 
 extension GlobalOptions {
     /// The database that is meant: the option's, or the configuration's.
-    fileprivate func databasePath() throws -> String {
+    func databasePath() throws -> String {
         if let dbPath { return dbPath }
         return try configuration().database.path
     }

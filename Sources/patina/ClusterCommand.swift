@@ -4,27 +4,30 @@ import PatinaJSON
 
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "What an agent knows of its cluster.", subcommands: [ClusterMembers.self, ClusterAudit.self])
+        commandName: "cluster", abstract: "What an agent knows of its cluster, and which one it belongs to.",
+        subcommands: [ClusterMembers.self, ClusterMembershipStates.self, ClusterRejoin.self, ClusterSetID.self, ClusterAudit.self])
 }
 
-struct ClusterMembers: ParsableCommand {
+struct ClusterRejoin: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "Prints the members that the agent knows, each as a JSON object.",
-        discussion: "Asks the agent on its admin socket, so it must run on this host.")
+        commandName: "rejoin", abstract: "Has the agent on this host join its cluster again, as after a restart.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    func run() async throws {
-        do {
-            let documents = try await AdminClient(path: global.adminSocket()).send(.members) { level, message in
-                Output.error("\(level): \(message)")
-            }
-            for document in documents { Output.line(String(decoding: document.json(indented: true), as: UTF8.self)) }
-        } catch {
-            throw Failure("\(error)")
-        }
-        Output.flush()
-    }
+    func run() async throws { try await AdminAnswer(to: .rejoin, global).tell() }
+}
+
+struct ClusterSetID: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set-id", abstract: "Moves the agent on this host to the cluster of this number, also for later starts.",
+        discussion: "Nodes with different numbers exchange no rows. The agent keeps those that it has, and brings them to its new cluster.")
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(help: "From 0 to 65535.")
+    var clusterId: UInt16
+
+    func run() async throws { try await AdminAnswer(to: .setClusterID(clusterId), global).tell() }
 }
 
 struct ClusterAudit: ParsableCommand {
@@ -38,6 +41,7 @@ struct ClusterAudit: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup var format: FormatOptions
 
     func run() async throws {
         let client = AdminClient(path: try global.adminSocket())
@@ -52,7 +56,7 @@ struct ClusterAudit: ParsableCommand {
                 ProgressLine.show("compared \(rows) rows, table \(now["table"]?.string ?? "")")
             }
             ProgressLine.clear()
-            Output.line(String(decoding: now.json(indented: true), as: UTF8.self))
+            format.print(Listing(fields: now), json: now.text + "\n") { Output.line(now.indentedText) }
             Output.flush()
             if case .array(let open)? = now["open"], !open.isEmpty { throw ExitCode(1) }
             if now.count("not_mended") > before.count("not_mended") || now.count("left") > 0 { throw ExitCode(1) }
@@ -68,16 +72,6 @@ extension JSONValue {
         case .integer(let number)?: number
         case .unsigned(let number)?: Int64(clamping: number)
         default: 0
-        }
-    }
-}
-
-extension GlobalOptions {
-    /// The admin socket that is meant: the option's, or that of `AgentConfiguration.adminSocket`.
-    func adminSocket() throws -> String {
-        if let adminPath { return adminPath }
-        do { return try AgentConfiguration.adminSocket(file: configurationPath) } catch {
-            throw Failure("\(error); or name the agent's socket with --admin-path")
         }
     }
 }

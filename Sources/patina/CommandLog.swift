@@ -10,6 +10,9 @@ struct CommandLog {
 
     static let main = CommandLog(target: "corrosion")
     static let admin = CommandLog(target: "corrosion::admin")
+    static let reload = CommandLog(target: "corrosion::command::reload")
+    static let consul = CommandLog(target: "corrosion::command::consul::sync")
+    static let template = CommandLog(target: "corrosion::command::tpl")
     static let tls = CommandLog(target: "corrosion::command::tls")
 
     /// Says what a command did: `lines` in the log when called as `corrosion`, and else `text` on standard error.
@@ -21,17 +24,19 @@ struct CommandLog {
     /// One line, if the program is called as `corrosion` and `RUST_LOG` lets it pass.
     func write(_ level: Logger.Level, _ message: String, fields: KeyValuePairs<String, String> = [:]) {
         guard Dialect.current == .corrosion, let least = Self.filter.level(for: target), level >= least else { return }
-        let (name, color) =
+        let name = String((" " + level.nameInCorrosion).suffix(5))
+        let color =
             switch level {
-            case .trace: ("TRACE", 35)
-            case .debug: ("DEBUG", 34)
-            case .info, .notice: (" INFO", 32)
-            case .warning: (" WARN", 33)
-            case .error, .critical: ("ERROR", 31)
+            case .trace: 35
+            case .debug: 34
+            case .info, .notice: 32
+            case .warning: 33
+            case .error, .critical: 31
             }
         var line = "\(Self.styled(name, color)) \(Self.styled(target, 2))\(Self.styled(":", 2)) \(Self.shown(message))"
         for (key, value) in fields { line += " \(Self.styled(key, 3))\(Self.styled("=", 2))\(Self.shown(value))" }
         Output.styled(line)
+        Output.flush()
     }
 
     /// Directives that are not understood are passed over, as there: a command does not fail for its log.

@@ -21,22 +21,40 @@ struct ConsulSync: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() async throws {
-        let bridge: ConsulBridge
-        do {
-            bridge = try global.configuration().consulBridge(try global.client()) { event in
-                switch event {
-                case .copied(let rows): Output.error("copied \(rows) rows")
-                case .failed(let reason): Output.error("\(reason)\n(the rows stay as they are; it is tried again)")
-                case .recovered: Output.error("Consul is copied again")
-                case .leftOut(let text): Output.error("warning: \(text)")
-                }
-            }
-        } catch let error as AgentError {
-            throw Failure("\(error)")
+        let configuration = try global.configuration()
+        // Supervisors start it on every host, and take the exit code 0 for "nothing to do here".
+        if Dialect.current == .corrosion, !AgentConfiguration.mentionsConsul(file: global.configurationPath) {
+            return CommandLog.main.write(.error, "missing `consul` block in corrosion config")
         }
         // Nothing is ever half done: a transaction is sent as a whole.
         for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
+        CommandLog.consul.write(.info, "Setting up corrosion for consul sync")
+        let bridge: ConsulBridge
+        do {
+            bridge = try configuration.consulBridge(try global.client()) { Dialect.current == .corrosion ? Self.log($0) : Self.say($0) }
+        } catch let error as AgentError {
+            throw Failure("\(error)")
+        }
+        CommandLog.consul.write(.info, "Starting consul pull interval")
         await bridge.run()
+    }
+
+    private static func say(_ event: ConsulEvent) {
+        switch event {
+        case .copied(let rows): Output.error("copied \(rows) rows")
+        case .failed(let reason): Output.error("\(reason)\n(the rows stay as they are; it is tried again)")
+        case .recovered: Output.error("Consul is copied again")
+        case .leftOut(let text): Output.error("warning: \(text)")
+        }
+    }
+
+    private static func log(_ event: ConsulEvent) {
+        switch event {
+        case .copied(let rows): CommandLog.consul.write(.info, "copied \(rows) rows")
+        case .failed(let reason): CommandLog.consul.write(.error, "non-fatal update error, continuing. error: consul: \(reason)")
+        case .recovered: CommandLog.consul.write(.info, "Consul is copied again")
+        case .leftOut(let text): CommandLog.consul.write(.warning, text)
+        }
     }
 }
 

@@ -4,7 +4,23 @@ import PatinaStore
 
 struct Db: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "db", abstract: "Database files.", subcommands: [DbCheck.self, DbWaiting.self, DbViolations.self])
+        commandName: "db", abstract: "Database files.",
+        subcommands: [DbCheck.self, DbWaiting.self, DbViolations.self, DbLock.self, DbSampleChanges.self])
+}
+
+/// The database that a command looks at.
+struct DatabaseArgument: ParsableArguments {
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(help: "The database. (default: that of the configuration)")
+    var file: String?
+
+    /// Fails with 2: the exit code 1 would say something of the database.
+    func path() throws -> String {
+        do { return try file ?? global.databasePath() } catch let failure as Failure {
+            throw Failure("\(failure.message); or name the database", code: 2)
+        }
+    }
 }
 
 struct DbCheck: ParsableCommand {
@@ -19,13 +35,11 @@ struct DbCheck: ParsableCommand {
             Exit codes: 0 the database is sound; 1 it is not, and each violation is a line; 2 the file could not be judged.
             """)
 
-    @Argument(help: ArgumentHelp("The database.", valueName: "file"))
-    var file: String
-
-    @Flag(help: "Print the outcome as one JSON object.")
-    var json = false
+    @OptionGroup var database: DatabaseArgument
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
+        let file = try database.path()
         let outcome: DatabaseCheck.Outcome
         do {
             outcome = try DatabaseCheck.run(path: file) { what, rows in
@@ -34,16 +48,14 @@ struct DbCheck: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            let report = JSONValue.members(
-                ("actor", .string("\(outcome.actor)")), ("file", .string(file)), ("generation", .unsigned(outcome.generation)),
-                ("head", .unsigned(outcome.head)), ("tables", .integer(Int64(outcome.tables))),
-                ("valid", .boolean(outcome.violations.isEmpty)), ("violations", .array(outcome.violations.map { .string($0) })))
-            Output.line(String(decoding: report.json(), as: UTF8.self))
-        } else if outcome.violations.isEmpty {
-            Output.line("\(file): sound; actor \(outcome.actor), \(outcome.tables) tables, own versions up to \(outcome.head)")
-        } else {
+        format.print(report: [
+            ("actor", .string("\(outcome.actor)")), ("file", .string(file)), ("generation", .unsigned(outcome.generation)),
+            ("head", .unsigned(outcome.head)), ("tables", .integer(Int64(outcome.tables))),
+            ("valid", .boolean(outcome.violations.isEmpty)), ("violations", .array(outcome.violations.map { .string($0) })),
+        ]) {
             for violation in outcome.violations { Output.record(violation) }
+            guard outcome.violations.isEmpty else { return }
+            Output.line("\(file): sound; actor \(outcome.actor), \(outcome.tables) tables, own versions up to \(outcome.head)")
         }
         Output.flush()
         if !outcome.violations.isEmpty { throw ExitCode(1) }
@@ -61,32 +73,30 @@ struct DbWaiting: ParsableCommand {
             Exit codes: 0 done, whether there are any or not; 2 the file could not be read.
             """)
 
-    @Argument(help: ArgumentHelp("The database.", valueName: "file"))
-    var file: String
-
-    @Flag(help: "Print a JSON array with one object for each.")
-    var json = false
+    @OptionGroup var database: DatabaseArgument
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
+        let file = try database.path()
         let changes: [UnappliedChange]
         do { changes = try DatabaseLook.unapplied(path: file) } catch { throw Failure("\(error)", code: 2) }
-        if json {
-            let list = changes.map { change in
-                JSONValue.members(
-                    ("actor", .string("\(change.actor)")), ("bytes", .integer(Int64(change.bytes))),
-                    ("column", change.column.map { .string($0) } ?? .null), ("key", change.key.map { .string($0) } ?? .null),
-                    ("reason", .string(change.reason)), ("table", change.table.map { .string($0) } ?? .null),
-                    ("version", .unsigned(change.version)))
-            }
-            Output.line(String(decoding: JSONValue.array(list).json(), as: UTF8.self))
-        } else if changes.isEmpty {
-            Output.line("\(file): nothing waits")
+        let list = changes.map { change in
+            JSONValue.members(
+                ("actor", .string("\(change.actor)")), ("bytes", .integer(Int64(change.bytes))),
+                ("column", change.column.map { .string($0) } ?? .null), ("key", change.key.map { .string($0) } ?? .null),
+                ("reason", .string(change.reason)), ("table", change.table.map { .string($0) } ?? .null),
+                ("version", .unsigned(change.version)))
         }
-        for change in changes where !json {
-            var place = change.table.map { "table \($0), " } ?? ""
-            if let key = change.key { place += "key \(key), " }
-            if let column = change.column { place += "column \(column), " }
-            Output.record("\(place)version \(change.version) of \(change.actor), \(change.bytes) bytes: \(change.reason)")
+        let columns = ["table", "key", "column", "actor", "version", "bytes", "reason"]
+        let nothing = "\(file): nothing waits"
+        format.print(Listing(records: list, columns: columns), json: JSONValue.array(list).text + "\n", empty: nothing) {
+            if changes.isEmpty { Output.line(nothing) }
+            for change in changes {
+                var place = change.table.map { "table \($0), " } ?? ""
+                if let key = change.key { place += "key \(key), " }
+                if let column = change.column { place += "column \(column), " }
+                Output.record("\(place)version \(change.version) of \(change.actor), \(change.bytes) bytes: \(change.reason)")
+            }
         }
         Output.flush()
     }
@@ -103,24 +113,21 @@ struct DbViolations: ParsableCommand {
             Exit codes: 0 done, whether there are any or not; 2 the file could not be read.
             """)
 
-    @Argument(help: ArgumentHelp("The database.", valueName: "file"))
-    var file: String
-
-    @Flag(help: "Print a JSON array with one object for each.")
-    var json = false
+    @OptionGroup var database: DatabaseArgument
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
+        let file = try database.path()
         let violations: [CheckViolation]
         do { violations = try DatabaseLook.violations(path: file) } catch { throw Failure("\(error)", code: 2) }
-        if json {
-            let list = violations.map {
-                JSONValue.members(("key", .string($0.key)), ("reason", .string($0.reason)), ("table", .string($0.table)))
-            }
-            Output.line(String(decoding: JSONValue.array(list).json(), as: UTF8.self))
-        } else if violations.isEmpty {
-            Output.line("\(file): every row fulfils every CHECK")
+        let list = violations.map {
+            JSONValue.members(("key", .string($0.key)), ("reason", .string($0.reason)), ("table", .string($0.table)))
         }
-        for violation in violations where !json { Output.record("table \(violation.table), key \(violation.key): \(violation.reason)") }
+        let nothing = "\(file): every row fulfils every CHECK"
+        format.print(Listing(records: list, columns: ["table", "key", "reason"]), json: JSONValue.array(list).text + "\n", empty: nothing) {
+            if violations.isEmpty { Output.line(nothing) }
+            for violation in violations { Output.record("table \(violation.table), key \(violation.key): \(violation.reason)") }
+        }
         Output.flush()
     }
 }

@@ -1,6 +1,7 @@
 import Glibc
 import PatinaClient
 import PatinaCommandLine
+import PatinaJSON
 
 struct FeedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,8 +20,14 @@ struct FeedCommand: ParsableCommand {
     @Option(name: .customLong("table"), help: ArgumentHelp("Only changes of this table. May be repeated.", valueName: "name"))
     var tables: [String] = []
 
+    @OptionGroup var format: FormatOptions
+
+    private static let columns = ["id", "commit", "table", "type", "key", "old", "new", "actor", "version"]
+
     func run() throws {
         let client = try global.client()
+        // A table would wait for rows that may never come, so a terminal gets JSON too.
+        var printer = format.csv ? RowPrinter(.csv, columns: Self.columns) : nil
         var last = after
         var pause: UInt32 = 1
         while true {
@@ -29,7 +36,11 @@ struct FeedCommand: ParsableCommand {
                 while let line = try lines.next() {
                     pause = 1
                     last = lines.last
-                    Output.bytes(line + [UInt8(ascii: "\n")])
+                    if printer == nil {
+                        Output.bytes(line + [UInt8(ascii: "\n")])
+                    } else if let change = (try? JSONValue(json: line))?["change"] {
+                        printer?.add(Self.columns.map { change[$0] ?? .null })
+                    }
                     Output.flush()
                 }
             } catch AgentClientError.lost(_, let reason) {

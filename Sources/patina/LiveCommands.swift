@@ -29,8 +29,7 @@ struct LiveRunCommand: ParsableCommand {
     @Option(help: ArgumentHelp("How many agents; the same as --set topology.nodes=count.", valueName: "count"))
     var nodes: Int?
 
-    @Flag(help: "Print the report as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     @Option(
         help: ArgumentHelp(
@@ -68,11 +67,7 @@ struct LiveRunCommand: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            Output.bytes(Array(outcome.json.utf8))
-        } else {
-            for line in SimulationSummary.lines(outcome.report) { Output.line(line) }
-        }
+        format.print(report: outcome.json) { for line in SimulationSummary.lines(outcome.report) { Output.line(line) } }
         Output.flush()
         for shortcoming in outcome.shortcomings { Output.error(shortcoming) }
         if let kept = outcome.kept { Output.error("the agents' files are in \(kept)") }

@@ -1,8 +1,9 @@
 import Glibc
+import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 
-/// Parses, runs, and turns whatever went wrong into a message on standard error and one of three exit codes.
+/// Parses, runs, and turns whatever went wrong into a message on standard error and an exit code.
 @main
 enum Main {
     static func main() async {
@@ -11,14 +12,17 @@ enum Main {
         if CommandLine.arguments.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
         // Signals that were blocked come now.
         Inheritance.settle()
+        let isCorrosion = Dialect.current == .corrosion
+        let manner: Manner = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
+        let heading = isCorrosion ? "" : "error: "
         do {
-            switch try Patina.parse(Array(CommandLine.arguments.dropFirst())) {
+            switch try Patina.parse(Array(CommandLine.arguments.dropFirst()), manner: manner) {
             case .run(let command): try await command.run()
             case .show(let text): Output.line(text)
             }
             Output.flush()
         } catch let failure as Failure {
-            Output.error("error: \(failure.message)")
+            Output.error(heading + failure.message)
             exit(failure.code)
         } catch let code as ExitCode {
             Output.flush()
@@ -27,7 +31,7 @@ enum Main {
             Output.error("\(error)")
             exit(2)
         } catch {
-            Output.error("error: \(error)")
+            Output.error("\(heading)\(error)")
             exit(1)
         }
     }

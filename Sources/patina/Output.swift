@@ -7,7 +7,8 @@ enum Output {
     /// Data that waits until it is worth a system call.
     private static let buffer = Mutex<[UInt8]>([])
     private static let bufferBytes = 64 * 1_024
-    private static let isTerminal = isatty(STDOUT_FILENO) == 1
+    /// Somebody looks at standard output.
+    static let isTerminal = isatty(STDOUT_FILENO) == 1
     private static let hasErrorTerminal = isatty(STDERR_FILENO) == 1
 
     /// One line of data.

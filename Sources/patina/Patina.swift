@@ -13,12 +13,15 @@ struct Patina: ParsableCommand {
 
             Global options may stand before or after the command. What they leave open is taken from the configuration file.
 
+            This is Patina \(Version.current). Called as corrosion, by a link, it prints what Corrosion prints: docs/command-line.md.
+
             Exit codes: 0 success; 1 the command failed, or a check of a simulation did; 2 the arguments, or the scenario, made no sense.
             """,
         version: Version.current,
         subcommands: [
             AgentCommand.self, Query.self, Execute.self, FeedCommand.self, TemplateCommand.self, ServiceCommand.self, ConsulCommand.self,
             ConfigCommand.self, TableCommand.self, ImportCommand.self,
+            SyncCommand.self, ActorCommand.self, SubsCommand.self, LogCommand.self, PlumtreeCommand.self, ReloadDictionaries.self,
             Cluster.self, Reload.self, BackupCommand.self, RestoreCommand.self, TLS.self, Db.self, SchemaCommand.self, Sim.self,
             Live.self, Compare.self, Dev.self,
         ])

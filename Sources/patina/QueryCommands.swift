@@ -2,6 +2,7 @@ import PatinaAgent
 import PatinaClient
 import PatinaCommandLine
 import PatinaIO
+import PatinaJSON
 import PatinaProtocol
 
 struct Query: ParsableCommand {
@@ -10,8 +11,8 @@ struct Query: ParsableCommand {
         abstract: "Asks the agent with one SQL statement that only reads, and prints the rows.",
         discussion: """
             One row a line, cells joined by a bar. NULL is printed as nothing, a blob as x'…' in hexadecimal, text as it is, without \
-            quotes or escapes; only a terminal gets control characters as \\u001b, since it would obey them. The rows are printed as they \
-            come.
+            quotes or escapes. The rows are printed as they come. A terminal gets a table, in which control characters are shown, since it \
+            would obey them. --json prints an object a line.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -20,23 +21,31 @@ struct Query: ParsableCommand {
     @Flag(help: "Print the names of the columns first.")
     var columns = false
 
+    @OptionGroup var format: FormatOptions
+
     func run() throws {
         let client = try global.client()
         let clock = ContinuousClock()
         let began = clock.now
         do {
             let rows = try client.rows(of: statement.statement, timeout: statement.timeout)
-            if columns { Output.line(rows.columns.joined(separator: "|")) }
-            var line: [UInt8] = []
-            while let row = try rows.next() {
-                line.removeAll(keepingCapacity: true)
-                CellText.append(row, to: &line)
-                Output.bytes(line)
+            if let form = format.form {
+                var printer = RowPrinter(form, columns: rows.columns)
+                defer { printer.finish() }
+                while let row = try rows.next() { printer.add(row.map { CellText.cell($0, for: form) }) }
+            } else {
+                if columns { Output.line(rows.columns.joined(separator: "|")) }
+                var line: [UInt8] = []
+                while let row = try rows.next() {
+                    line.removeAll(keepingCapacity: true)
+                    CellText.append(row, to: &line)
+                    Output.bytes(line)
+                }
             }
         } catch {
             throw Failure(error)
         }
-        if statement.timer { Output.line("time: \(CellText.seconds(began.duration(to: clock.now)))s") }
+        if statement.timer { format.remark("time: \(CellText.seconds(began.duration(to: clock.now)))s") }
         Output.flush()
     }
 }
@@ -45,24 +54,54 @@ struct Execute: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "exec",
         abstract: "Runs one SQL statement that writes, as a transaction of its own.",
-        discussion: "Returns once the agent has committed it; the other agents get it in the background.")
+        discussion: """
+            Returns once the agent has committed it; the other agents get it in the background. A terminal, --json and --csv get the rows \
+            of a RETURNING clause; anything else is told how many rows were changed, and no more.
+            """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var statement: StatementOptions
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
         let client = try global.client()
         let clock = ContinuousClock()
         let began = clock.now
+        let reply: TransactionReply
         do {
-            let reply = try client.wait(for: .execute([statement.statement], ExecuteOptions(timeout: statement.timeout)))
-            for result in reply.results { Output.line("Rows affected: \(result.rowsAffected)") }
+            reply = try client.wait(for: .execute([statement.statement], ExecuteOptions(timeout: statement.timeout)))
         } catch {
             throw Failure(error)
         }
-        if statement.timer { Output.line("Run Time: real \(CellText.seconds(began.duration(to: clock.now)))") }
+        for result in reply.results {
+            // Nothing was written, and nobody would see the rows.
+            if format.dialect == .corrosion, reply.version == nil, result.rowsAffected == 0, !result.rows.isEmpty {
+                throw Failure("Execute returned results - did you mean to call query?")
+            }
+            print(result)
+        }
+        if statement.timer { format.remark("Run Time: real \(CellText.seconds(began.duration(to: clock.now)))") }
         Output.flush()
     }
+
+    private func print(_ result: TransactionReply.Result) {
+        let count = "Rows affected: \(result.rowsAffected)"
+        guard let form = format.form else { return format.dialect == .corrosion ? CommandLog.main.write(.info, count) : Output.line(count) }
+        let columns = result.rows.first?.columns ?? []
+        let rows = result.rows.map { $0.values.map { CellText.cell($0, for: form) } }
+        if form == .json {
+            let names = RowPrinter.distinct(columns)
+            let objects = rows.map { JSONValue.object(zip(names, $0).map { .init($0, $1) }) }
+            return Output.line(JSONValue.members(("rows_affected", .integer(result.rowsAffected)), ("rows", .array(objects))).text)
+        }
+        if !rows.isEmpty { format.print(Listing(columns: columns, rows: rows)) {} }
+        format.remark(count)
+    }
+}
+
+extension FormatOptions {
+    /// A line beside the rows, which has no place in JSON and CSV.
+    fileprivate func remark(_ text: String) { isChosen ? Output.error(text) : Output.line(text) }
 }
 
 /// What `query` and `exec` have in common.
@@ -95,6 +134,9 @@ struct StatementOptions: ParsableArguments {
         guard timeoutSeconds >= 0, timeoutSeconds <= 31_536_000 else {
             throw ValidationError("--timeout must be a number of seconds, 0 or more, not \(timeoutSeconds).")
         }
+        if Dialect.current == .corrosion, timeoutSeconds != timeoutSeconds.rounded() {
+            throw ValidationError("--timeout must be a whole number of seconds, not \(timeoutSeconds).")
+        }
     }
 }
 
@@ -123,39 +165,5 @@ extension Failure {
         case .refused(_, _, let reason) where !reason.isEmpty: self.init(reason)
         default: self.init("\(error)")
         }
-    }
-}
-
-/// How rows are printed.
-enum CellText {
-    /// The cells joined by bars, and a line feed.
-    static func append(_ row: [Value], to line: inout [UInt8]) {
-        for (index, value) in row.enumerated() {
-            if index > 0 { line.append(UInt8(ascii: "|")) }
-            append(value, to: &line)
-        }
-        line.append(UInt8(ascii: "\n"))
-    }
-
-    private static func append(_ value: Value, to line: inout [UInt8]) {
-        switch value {
-        case .null: break
-        case .integer(let number): line += "\(number)".utf8
-        case .real(let number): line += text(of: number).utf8
-        case .text(let bytes): line += bytes
-        case .blob(let bytes): line += "x'\(hexadecimalString(bytes))'".utf8
-        }
-    }
-
-    /// As Corrosion prints them: whole numbers without a fraction.
-    private static func text(of number: Double) -> String {
-        number == number.rounded() && number.magnitude < 1e15 ? "\(Int64(number))" : "\(number)"
-    }
-
-    /// Seconds with microseconds.
-    static func seconds(_ duration: Duration) -> String {
-        let microseconds = duration.components.seconds * 1_000_000 + duration.components.attoseconds / 1_000_000_000_000
-        let fraction = String(microseconds % 1_000_000)
-        return "\(microseconds / 1_000_000)." + String(repeating: "0", count: 6 - fraction.count) + fraction
     }
 }

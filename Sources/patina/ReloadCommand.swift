@@ -16,13 +16,33 @@ struct Reload: ParsableCommand {
     var allowDestructive = false
 
     func run() async throws {
+        try await AdminAnswer(to: .reload(allowDestructive: allowDestructive), global).tellOfReload(
+            failure: "Failed to reload schema", success: "Successfully reloaded Corrosion's schema from configured paths!")
+    }
+}
+
+struct ReloadDictionaries: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reload-dicts", abstract: "Makes the agent on this host read the dictionaries in gossip.compression.dict_dir again.")
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    func run() async throws {
+        try await AdminAnswer(to: .reloadDictionaries, global).tellOfReload(
+            failure: "Failed to reload compression dictionaries",
+            success: "Successfully reloaded zstd compression dictionaries from configured dict_dir!")
+    }
+}
+
+extension AdminAnswer {
+    /// As `tell`, and with the line that Corrosion adds.
+    fileprivate func tellOfReload(failure heading: String, success: String) throws {
         do {
-            _ = try await AdminClient(path: global.adminSocket()).send(.reload(allowDestructive: allowDestructive)) { _, message in
-                Output.line(message)
-            }
-        } catch {
-            throw Failure("\(error)")
+            try tell()
+        } catch let failure as Failure where Dialect.current == .corrosion {
+            CommandLog.reload.write(.error, "\(heading): \(failure.message)")
+            throw Failure("\(heading): \(failure.message)")
         }
-        Output.flush()
+        CommandLog.reload.write(.info, success)
     }
 }

@@ -87,11 +87,11 @@ struct SimReplay: ParsableCommand {
     @Option(help: ArgumentHelp("Compare with the run of this folder, in place of a new run.", valueName: "folder"))
     var against: String?
 
-    @Flag(help: "Print one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     func validate() throws {
-        if json, until != nil { throw ValidationError("--json is for a comparison; --until shows the state, to people.") }
+        guard format.isChosen, until != nil else { return }
+        throw ValidationError("--\(format.json ? "json" : "csv") is for a comparison; --until shows the state, to people.")
     }
 
     func run() throws {
@@ -117,12 +117,7 @@ struct SimReplay: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            Output.bytes(Array(report.json.utf8))
-        } else {
-            Output.line("a recording")
-            for line in report.lines { Output.line(line) }
-        }
+        format.print(report: report.json) { for line in ["a recording"] + report.lines { Output.line(line) } }
         Output.flush()
         guard report.exitCode == 0 else { throw ExitCode(report.exitCode) }
     }
@@ -138,11 +133,7 @@ struct SimReplay: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            Output.bytes(Array(outcome.json.utf8))
-        } else {
-            for line in ["a simulated run"] + outcome.lines { Output.line(line) }
-        }
+        format.print(report: outcome.json) { for line in ["a simulated run"] + outcome.lines { Output.line(line) } }
         Output.flush()
         guard outcome.isIdentical else { throw ExitCode(1) }
     }
@@ -171,8 +162,7 @@ struct Compare: ParsableCommand {
     @Option(help: ArgumentHelp("Fail when the KS distance of the propagation latency is larger.", valueName: "0..1"))
     var ksAtMost: Double?
 
-    @Flag(help: "Print one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     @Flag(help: "Print an HTML page.")
     var html = false
@@ -184,11 +174,8 @@ struct Compare: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            Output.bytes(Array(comparison.json.utf8))
-        } else if html {
-            Output.bytes(Array(comparison.html.utf8))
-        } else {
+        format.print(report: comparison.json) {
+            if html { return Output.bytes(Array(comparison.html.utf8)) }
             Output.line(comparison.title)
             for warning in comparison.warnings { Output.line("note: \(warning)") }
             for cells in [comparison.distanceCells, comparison.metricCells] {

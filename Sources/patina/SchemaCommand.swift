@@ -27,14 +27,14 @@ struct SchemaCheckCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("Schema files, or directories of them.", valueName: "path"))
     var paths: [String] = []
 
-    @Flag(help: "Print the outcome as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     @Flag(help: "Print the files as they would be accepted, and what is left to do on standard error.")
     var rewrite = false
 
     func validate() throws {
-        if json, rewrite { throw ValidationError("--json has the rewritten statements already; leave --rewrite out.") }
+        guard format.isChosen, rewrite else { return }
+        throw ValidationError("--\(format.json ? "json" : "csv") has the rewritten statements already; leave --rewrite out.")
     }
 
     func run() throws {
@@ -44,17 +44,12 @@ struct SchemaCheckCommand: ParsableCommand {
             guard !paths.isEmpty else { throw Failure("no schema files: name some, or set db.schema_paths in the configuration") }
             check = try SchemaCheck(try SchemaFiles.load(paths))
         } catch let error as AgentError {
-            if case .schema(let reason) = error { throw Failure(reason) }
-            throw Failure("\(error)")
+            guard case .schema(let reason) = error else { throw Failure("\(error)") }
+            format.print(report: report(unread: reason).text + "\n") {}
+            throw Failure(reason)
         }
-        if json {
-            Output.line(String(decoding: report(check).json(), as: UTF8.self))
-        } else if rewrite {
-            try printRewritten(check)
-            return
-        } else {
-            printOutcome(check)
-        }
+        if rewrite { return try printRewritten(check) }
+        format.print(report: report(check).text + "\n") { printOutcome(check) }
         Output.flush()
         if check.refusal != nil { throw ExitCode(1) }
     }
@@ -80,6 +75,19 @@ struct SchemaCheckCommand: ParsableCommand {
         guard let remaining = check.remaining else { return }
         for violation in remaining.violations { Output.error("\(violation)") }
         throw ExitCode(1)
+    }
+
+    /// A file that cannot be read is a fault like any other. `reason` is `FILE: …` or `FILE:LINE: …`; line 0 is the whole file.
+    private func report(unread reason: String) -> JSONValue {
+        let end = reason.firstRange(of: ": ") ?? reason.startIndex..<reason.startIndex
+        let place = reason[..<end.lowerBound]
+        let colon = place.lastIndex(of: ":") ?? place.endIndex
+        let line = Int64(place[colon...].dropFirst())
+        let violation = JSONValue.members(
+            ("file", .string(String(line == nil ? place : place[..<colon]))), ("line", .integer(line ?? 0)),
+            ("message", .string(String(reason[end.upperBound...]))), ("table", .null))
+        return .members(
+            ("accepted", .boolean(false)), ("rewrites", .array([])), ("tables", .array([])), ("violations", .array([violation])))
     }
 
     private func report(_ check: SchemaCheck) -> JSONValue {

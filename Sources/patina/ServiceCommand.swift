@@ -175,7 +175,7 @@ struct ServiceList: ParsableCommand {
         discussion: "One instance a line: name, health, host, address, port and tags.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup var output: JSONOption
+    @OptionGroup var format: FormatOptions
 
     @Argument(help: ArgumentHelp("Only those of these names.", valueName: "name"))
     var names: [String] = []
@@ -196,20 +196,16 @@ struct ServiceList: ParsableCommand {
         do {
             let wanted = JSONValue.array(names.map { .string($0) }).json()
             let rows = try global.client().rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
+            var printer = format.form.map { RowPrinter($0, columns: ["name", "health", "host", "address", "port", "tags"]) }
+            defer { printer?.finish() }
             while let row = try rows.next() {
                 let texts = row.map(Self.text)
                 let address = Self.withoutPort(texts[3])
                 let tags = (try? JSONValue(json: Array(texts[5].utf8))) ?? .array([])
-                if output.json {
-                    let value = JSONValue.members(
-                        ("name", .string(texts[0])), ("health", .string(texts[1])), ("host", .string(texts[2])),
-                        ("address", .string(address)),
-                        ("port", .integer(Int64(texts[4]) ?? 0)), ("tags", tags))
-                    Output.line(String(decoding: value.json(), as: UTF8.self))
-                } else {
-                    let words = (tags.array ?? []).compactMap(\.string).joined(separator: ",")
-                    Output.record(texts[0], texts[1], texts[2], address, texts[4], words)
-                }
+                let words = (tags.array ?? []).compactMap(\.string).joined(separator: ",")
+                if printer == nil { Output.record(texts[0], texts[1], texts[2], address, texts[4], words) }
+                let cells = [texts[0], texts[1], texts[2], address].map(JSONValue.string)
+                printer?.add(cells + [.integer(Int64(texts[4]) ?? 0), format.isChosen ? tags : .string(words)])
             }
         } catch let error as AgentClientError {
             throw Failure(error)

@@ -27,19 +27,35 @@ struct SimShow: ParsableCommand {
     }
 }
 
+/// How the tables of the simulator are printed. Their plain text is Markdown, for the documents.
+struct CatalogueOptions: ParsableArguments {
+    @OptionGroup var format: FormatOptions
+
+    @Flag(help: "Print a table in Markdown, also on a terminal.")
+    var markdown = false
+
+    func validate() throws {
+        if markdown, format.isChosen { throw ValidationError("--markdown, --json and --csv exclude each other.") }
+    }
+
+    /// Nil for Markdown.
+    var form: RowPrinter.Form? { markdown ? nil : format.form }
+
+    func print(_ table: String, json: String? = nil) {
+        guard form != nil else { return Output.bytes(Array(table.utf8)) }
+        format.print(Listing(markdown: table), json: json) {}
+    }
+}
+
 struct SimFaults: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "faults", abstract: "What can break in a scenario.")
 
     @Flag(help: "Print all kinds, their keys and the engines that can bring them about. This is what the command does anyway.")
     var list = false
 
-    @Flag(help: "Print them as JSON.")
-    var json = false
+    @OptionGroup var catalogue: CatalogueOptions
 
-    func run() {
-        Output.bytes(Array((json ? Catalogue.faultsJSON : Catalogue.faults).utf8))
-        Output.flush()
-    }
+    func run() { catalogue.print(Catalogue.faults, json: Catalogue.faultsJSON) }
 }
 
 struct SimChecks: ParsableCommand {
@@ -48,26 +64,18 @@ struct SimChecks: ParsableCommand {
     @Flag(help: "Print all checks. This is what the command does anyway.")
     var list = false
 
-    @Flag(help: "Print them as JSON.")
-    var json = false
+    @OptionGroup var catalogue: CatalogueOptions
 
-    func run() {
-        Output.bytes(Array((json ? Catalogue.checksJSON : Catalogue.checks).utf8))
-        Output.flush()
-    }
+    func run() { catalogue.print(Catalogue.checks, json: Catalogue.checksJSON) }
 }
 
 struct SimMetrics: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "metrics", abstract: "The numbers that a run reports, and that a check can bound.")
 
-    @Flag(help: "Print them as JSON.")
-    var json = false
+    @OptionGroup var catalogue: CatalogueOptions
 
-    func run() {
-        Output.bytes(Array((json ? Catalogue.metricsJSON : Catalogue.metrics).utf8))
-        Output.flush()
-    }
+    func run() { catalogue.print(Catalogue.metrics, json: Catalogue.metricsJSON) }
 }
 
 struct SimChaos: ParsableCommand {
@@ -77,13 +85,9 @@ struct SimChaos: ParsableCommand {
     @Flag(help: "Print all points. This is what the command does anyway.")
     var list = false
 
-    @Flag(help: "Print them as JSON.")
-    var json = false
+    @OptionGroup var catalogue: CatalogueOptions
 
-    func run() {
-        Output.bytes(Array((json ? Catalogue.chaosJSON : Catalogue.chaos).utf8))
-        Output.flush()
-    }
+    func run() { catalogue.print(Catalogue.chaos, json: Catalogue.chaosJSON) }
 }
 
 struct SimMutants: ParsableCommand {
@@ -104,16 +108,19 @@ struct SimMutants: ParsableCommand {
     @Flag(help: "Print all mutants. This is what the command does anyway.")
     var list = false
 
+    @OptionGroup var catalogue: CatalogueOptions
+
     func run() throws {
-        guard !files.isEmpty else {
-            Output.bytes(Array(Catalogue.mutants.utf8))
-            return Output.flush()
-        }
-        Output.bytes(Array(MutantHunt.header.utf8))
+        guard !files.isEmpty else { return catalogue.print(Catalogue.mutants) }
+        // A hunt takes minutes, and a table would show nothing before its end.
+        let form = catalogue.form == .table ? nil : catalogue.form
+        var printer = form.map { RowPrinter($0, columns: Listing(markdown: MutantHunt.header).columns) }
+        if printer == nil { Output.bytes(Array(MutantHunt.header.utf8)) }
         let isComplete: Bool
         do {
             isComplete = try MutantHunt(files: files, seeds: seeds).run { line in
-                Output.bytes(Array(line.utf8))
+                if printer == nil { Output.bytes(Array(line.utf8)) }
+                printer?.add(Listing.cells(ofMarkdown: line.dropLast()))
                 Output.flush()
             }
         } catch {

@@ -32,8 +32,7 @@ struct SimRun: ParsableCommand {
             "Give all nodes a mistake, to see whether the checks find it; \"patina sim mutants\" lists them.", valueName: "name"))
     var mutant: String?
 
-    @Flag(help: "Print the report as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     @Option(
         help: ArgumentHelp(
@@ -59,16 +58,12 @@ struct SimRun: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        if json {
-            Output.bytes(Array(report.json.utf8))
-        } else {
-            for line in SimulationSummary.lines(report) { Output.line(line) }
-        }
+        format.print(report: report.json) { for line in SimulationSummary.lines(report) { Output.line(line) } }
         Output.flush()
         guard report.valid else {
             let again = SimulationCommand.reproduction(file: scenario.file, seed: report.seed, overrides: settings, draws: draws)
             let line = "reproduce with: \(again)\(mutant.map { " --mutant \($0)" } ?? "")"
-            if json { Output.error(line) } else { Output.line(line) }
+            if format.isChosen { Output.error(line) } else { Output.line(line) }
             Output.flush()
             throw ExitCode(1)
         }

@@ -34,8 +34,7 @@ struct SimSwarm: ParsableCommand {
     @Flag(help: "Go on after a failure.")
     var keepGoing = false
 
-    @Flag(help: "Print the report as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     @Option(help: ArgumentHelp("Write swarm.json, and a folder for each of the first failures, to this folder.", valueName: "folder"))
     var out: String?
@@ -64,7 +63,7 @@ struct SimSwarm: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        try SwarmSummary.print(report, json: json)
+        try SwarmSummary.print(report, format)
     }
 }
 
@@ -95,8 +94,7 @@ struct SimMerge: ParsableCommand {
     @Argument(help: ArgumentHelp("Reports of shards.", valueName: "report"))
     var reports: [String]
 
-    @Flag(help: "Print the report as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
         let report: SwarmReport
@@ -105,7 +103,7 @@ struct SimMerge: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
-        try SwarmSummary.print(report, json: json)
+        try SwarmSummary.print(report, format)
     }
 }
 
@@ -133,14 +131,10 @@ enum SwarmSummary {
         return "\(progress.done) of \(progress.of) seeds, \(progress.failures) failed, \(rate) seeds/s"
     }
 
-    static func print(_ report: SwarmReport, json: Bool) throws {
-        if json {
-            Output.bytes(Array(report.json.utf8))
-        } else {
-            for line in lines(report) { Output.line(line) }
-        }
+    static func print(_ report: SwarmReport, _ format: FormatOptions) throws {
+        format.print(report: report.json) { for line in lines(report) { Output.line(line) } }
         Output.flush()
-        if json {
+        if format.isChosen {
             for failure in report.failures.prefix(failuresShown) {
                 Output.error("reproduce with: \(report.reproduction(seed: failure.seed))")
             }

@@ -58,13 +58,14 @@ struct TableListCommand: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Flag(help: "Print the tables as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     func run() async throws {
         let answer = try await global.ask(.list)
         defer { Output.flush() }
-        guard !json else { return Output.line(String(decoding: answer.json(indented: true), as: UTF8.self)) }
+        guard !format.isChosen else {
+            return format.print(Listing(records: answer["tables"]?.array ?? []), json: answer.indentedText + "\n") {}
+        }
         var list = TextTable(columns: [
             ("table", .left), ("state", .left), ("since", .left), ("by", .left), ("waiting", .right), ("bytes", .right),
         ])
@@ -82,8 +83,7 @@ struct TableSwitchOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long to wait for other members to confirm it, 0 to 50.", valueName: "seconds"))
     var wait = TableOrder.usualWait
 
-    @Flag(help: "Print the outcome as one JSON object.")
-    var json = false
+    @OptionGroup var format: FormatOptions
 
     func validate() throws {
         let limits = TableOrder.waitLimits
@@ -97,11 +97,8 @@ struct TableSwitchOptions: ParsableArguments {
         let isPaused = answer["paused"] == .boolean(true)
         let table = answer["table"]?.string ?? ""
         func members(_ key: String) -> [JSONValue] { answer[key]?.array ?? [] }
-        if json {
-            Output.line(String(decoding: answer.json(indented: true), as: UTF8.self))
-        } else if answer["version"] == .null {
-            Output.line("\(table) is not paused here")
-        } else {
+        format.print(report: answer.indentedText + "\n") {
+            guard answer["version"] != .null else { return Output.line("\(table) is not paused here") }
             let confirmed = Int(answer["confirmed"]?.integer ?? 0)
             let all = confirmed + members("unconfirmed").count + members("unable").count + members("down").count
             let others = all == 0 ? "; no other member is known" : " and at \(confirmed) of \(all) other members"

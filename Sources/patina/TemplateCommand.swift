@@ -2,6 +2,7 @@ import Glibc
 import PatinaAgent
 import PatinaClient
 import PatinaCommandLine
+import PatinaIO
 import PatinaRhai
 import PatinaTemplates
 
@@ -18,9 +19,9 @@ struct TemplateCommand: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @Argument(help: ArgumentHelp("What to render, where to, and what to run then.", valueName: "template"))
-    var templates: [String]
+    var templates: [String] = []
 
-    @Flag(help: "Render each template once and exit: with 1 when one of them failed.")
+    @Flag(name: [.short, .long], help: "Render each template once and exit: with 1 when one of them failed.")
     var once = false
 
     @Flag(help: "Only read the templates and say what is wrong with them. Needs no agent, and no DESTINATION.")
@@ -38,6 +39,7 @@ struct TemplateCommand: ParsableCommand {
     var limits: [String] = []
 
     func validate() throws {
+        if templates.isEmpty, Dialect.current == .patina { throw ValidationError("missing argument '<template>'") }
         if [once, check, dryRun].filter(\.self).count > 1 {
             throw ValidationError("--once, --check and --dry-run exclude each other.")
         }
@@ -45,12 +47,16 @@ struct TemplateCommand: ParsableCommand {
 
     func run() throws {
         let rules = try templates.map(rule)
+        if rules.isEmpty { return }
         if check { return try each(rules) { rule throws(TemplateFault) in try rule.check() } }
         for sentence in TemplateRule.sharedDestinations(of: rules) { Output.error("warning: \(sentence)") }
         let client = try global.client()
         // Whoever reads from a destination may end.
         signal(SIGPIPE, SIG_IGN)
         let print = { (line: String) in Output.line(line) }
+        for rule in rules where !dryRun && Files.exists(rule.source) && !Files.isDirectory(rule.source) {
+            CommandLog.template.write(.info, "Watching and rendering \(Self.resolved(rule.source)) to \(rule.destination)")
+        }
         if once { return try each(rules) { rule throws(TemplateFault) in try rule.renderOnce(client, print: print) } }
         if dryRun {
             return try each(rules) { rule throws(TemplateFault) in
@@ -62,7 +68,7 @@ struct TemplateCommand: ParsableCommand {
         for rule in rules {
             TemplateWorker(rule, client: client) { event in
                 switch event {
-                case .written(let path, let bytes): Output.error("wrote \(path), \(bytes) bytes")
+                case .written(let path, let bytes): if Dialect.current == .patina { Output.error("wrote \(path), \(bytes) bytes") }
                 case .warned(let text): Output.error("warning: \(text)")
                 case .failed(let text): Output.error("\(text)\n(\(rule.destination) stays as it is)")
                 case .printed(let line):
@@ -72,6 +78,12 @@ struct TemplateCommand: ParsableCommand {
             }.start()
         }
         while true { pause() }
+    }
+
+    private static func resolved(_ path: String) -> String {
+        guard let found = realpath(path, nil) else { return path }
+        defer { free(found) }
+        return String(cString: found)
     }
 
     private func rule(_ argument: String) throws -> TemplateRule {

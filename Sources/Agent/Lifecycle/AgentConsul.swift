@@ -3,9 +3,18 @@ import PatinaConsul
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaTOML
 import PatinaWeb
 
 extension AgentConfiguration {
+    /// False when neither the file nor the environment says anything of `[consul]`. What cannot be read may.
+    package static func mentionsConsul(file: String, environment: [String: String] = Environment.variables) -> Bool {
+        guard let bytes = try? Files.read(file, limit: maximumFileBytes), let text = try? SavedText.decode(bytes),
+            let tree = try? ConfigurationTable(toml: text, file: file)
+        else { return true }
+        return tree["consul"] != nil || environment.keys.contains { $0.lowercased().hasPrefix("consul__") }
+    }
+
     /// What copies the services of the Consul agent on this host.
     ///
     /// - Parameter client: of the agent on this host.

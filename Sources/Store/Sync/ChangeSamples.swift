@@ -1,0 +1,47 @@
+import PatinaProtocol
+
+extension DatabaseLook {
+    /// Bytes of chunks that are in memory at a time.
+    private static let sampleBytes = 1 << 20
+
+    /// Hands over what is left of the newest versions, as peers would get it: to train a dictionary for compression on.
+    ///
+    /// - Parameters:
+    ///   - limit: versions at most.
+    ///   - take: gets each chunk, and its number among those of its version, from 0.
+    /// - Throws: as `unapplied` does, and what `take` throws.
+    package static func sample(path: String, versions limit: Int, take: (Chunk, Int) throws -> Void) throws {
+        let connection = try open(path)
+        defer { connection.close() }
+        let clocks = ReaderClocks(connection)
+        defer { clocks.close() }
+        for (actor, version) in try newestVersions(limit, connection, try clocks.currentSites()) {
+            var wants = [ReadRequest.Want.versions(actor, version...version)]
+            var number = 0
+            while !wants.isEmpty {
+                let reader = VersionReader(clocks: try clocks.current(), limits: Limits(), refreshesClocks: true)
+                guard case .read(let chunks, _, let rest) = try reader.read(ReadRequest(wants: wants, byteLimit: sampleBytes)) else {
+                    break
+                }
+                for chunk in chunks {
+                    try take(chunk, number)
+                    number += 1
+                }
+                wants = rest
+            }
+        }
+    }
+
+    private static func newestVersions(_ limit: Int, _ connection: Connection, _ sites: SiteTable) throws(StoreError) -> [(ActorID, UInt64)]
+    {
+        let rows = try connection.prepareUncached("SELECT id FROM __patina_versions ORDER BY timestamp DESC, id DESC LIMIT ?1")
+        try rows.bind(1, limit)
+        var versions: [(ActorID, UInt64)] = []
+        while try rows.step() {
+            let site = Int(rows.unsigned(0) >> Bookkeeping.versionBits)
+            // An actor may have come since the sites were read.
+            if site < sites.count { versions.append((sites.actors[site], Bookkeeping.version(ofID: rows.integer(0)))) }
+        }
+        return versions
+    }
+}

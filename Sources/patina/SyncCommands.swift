@@ -56,8 +56,9 @@ struct SyncCheckCommand: ParsableCommand {
 
 struct SyncReconcileCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reconcile-gaps", abstract: "Has the agent go over the versions that it lacks.",
-        discussion: "For scripts that were written for Corrosion: an agent keeps its gaps in order by itself.")
+        commandName: "reconcile-gaps", abstract: "Has the agent take over what its database says of the versions that are here.",
+        discussion: "For an agent of which `patina sync check-bookie-consistency` complains. Others keep their gaps in order by themselves."
+    )
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -101,6 +101,26 @@ import Testing
         #expect(lines.last == "  See '\(command) --help' for more information.")
     }
 
+    @Test("parser: in the manner of clap the program has another name, and stricter rules")
+    func clap() throws {
+        func outcome(_ words: String...) -> String {
+            do {
+                switch try Sample.parse(words, columns: 80, manner: .clap(name: "other", version: "other 9")) {
+                case .show(let text): return text
+                case .run(let command): return (command as? Fetch).map { "\($0.count) \($0.global.configurationPath)" } ?? "runs"
+                }
+            } catch {
+                return error.description
+            }
+        }
+        #expect(outcome("-V") == "other 9")
+        #expect(outcome("fetch", "--version").contains("unknown option '--version'"))
+        #expect(outcome("group", "--help").contains("USAGE: other group") && outcome("group", "--help").contains("--config"))
+        #expect(outcome("fetch", "it", "-v", "--verbose").contains("more than once"))
+        #expect(outcome("fetch", "it", "--count", "-1").contains("--count='-1'"))
+        #expect(outcome("-c", "a", "fetch", "it", "-c", "b", "--count=-1", "--param", "x", "--param", "y") == "-1 b")
+    }
+
     @Test("parser: a mistake with an option comes with its help")
     func helpOfTheOption() throws {
         #expect(try Sample.complaint("fetch", "it", "-n", "many")[1] == "Help:  --count <count>  How often. (default: 3)")

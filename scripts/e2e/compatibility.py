@@ -10,8 +10,9 @@ import sqlite3
 import subprocess
 
 import effects
+from command_player import link
 from doors import Curl
-from expectations import Cluster, admin, ask, command, configured, ends, follow, holds, missing, python, refuses, sql
+from expectations import Cluster, admin, ask, command, configured, ends, follow, holds, python, refuses, sql
 from harness import Failure, check, check_equal, run, wait_until
 
 STATES = ("the same", "better", "not yet")
@@ -61,6 +62,25 @@ def consul_sync(cluster):
     check("does not answer" in process.stderr.readline(), "it says that nobody answers")
     process.terminate()
     check_equal(process.wait(10), 0, "exit code")
+
+
+def as_corrosion(*arguments, has):
+    """By its other name the program prints on standard output what the expression matches, and nothing on standard error."""
+    def verify(cluster):
+        done = run([link(cluster.workspace), "-c", cluster.agents[0].configuration, *arguments], environment={"NO_COLOR": "1"})
+        check(re.fullmatch(has, done.stdout, re.DOTALL) and not done.stderr, f"{arguments}: no {has!r} in\n{done.stdout}{done.stderr}")
+    return verify
+
+
+def subscription(cluster):
+    with contextlib.closing(cluster.doors[0][0].follow(SUBSCRIPTIONS, "SELECT node FROM rows")) as lines:
+        name = re.search(r"corro-query-id: (\S+)", "\n".join(iter(lines.next, "")))[1]
+        as_corrosion("subs", "info", "--id", name, has='{.*"original_query": "SELECT node FROM rows".*}\n')(cluster)
+
+
+def own_version(cluster):
+    answer = cluster.agents[0].client().execute(*cluster.fresh(WRITE))
+    as_corrosion("actor", "version", answer["actor_id"], str(answer["version"]), has='{\n  "current": .*}\n')(cluster)
 
 
 def second_port(node):
@@ -335,7 +355,8 @@ CHECKS = {
         "--api-addr": command("query", WHERE, "--api-addr", "{1}", node=3, has="/node-1/"),
         "--db-path": command("--db-path", "{0}/nothing.db", "backup", "{0}/copied.db", code=1, has="nothing.db"),
         "--admin-path": command("reload", "--admin-path", "{0}/nothing.sock", code=1, has="nothing.sock"),
-        "--version": command("--version", has=r"^\d+\.\d+\.\d+"),
+        "--version": [command("--version", has=r"^\d+\.\d+\.\d+"), as_corrosion("--version", has="corrosion 0.2.0-beta.0\n")],
+        "log lines": as_corrosion("exec", "DELETE FROM shared WHERE 0", has=" INFO corrosion: Rows affected: 0\n"),
         "agent": holds(lambda cluster: all(agent.process.poll() is None for agent in cluster.agents)),
         "query": command("query", "SELECT 1.0, NULL, x'00ff', 'a b'", has=r"^1\|\|x'00ff'\|a b\n$"),
         "query --columns": command("query", "SELECT 1 AS a, 2 AS b", "--columns", has=r"^a\|b\n1\|2\n$"),
@@ -351,29 +372,30 @@ CHECKS = {
         "restore": command("restore", "{0}/backup.db", *ELSEWHERE),
         "restore --self-actor-id": command("restore", "{0}/backup.db", "--self-actor-id", *ELSEWHERE),
         "restore --actor-id": command("restore", "{0}/backup.db", "--actor-id", NOBODY, *ELSEWHERE),
-        "cluster members": command("cluster", "members", has='(?s)("addr": ?"127.*){3}'),
-        "cluster membership-states": missing("cluster", "membership-states"),
-        "cluster rejoin": missing("cluster", "rejoin"),
-        "cluster set-id": missing("cluster", "set-id", "3"),
-        "sync generate": missing("sync", "generate"),
-        "sync check-bookie-consistency": missing("sync", "check-bookie-consistency"),
-        "sync reconcile-gaps": missing("sync", "reconcile-gaps"),
-        "sync process-buffered-changes": missing("sync", "process-buffered-changes", NOBODY, "1"),
-        "actor version": missing("actor", "version", NOBODY, "1"),
-        "subs list": missing("subs", "list"),
-        "subs info": missing("subs", "info"),
-        "log set": missing("log", "set", "debug"),
-        "log reset": missing("log", "reset"),
+        "cluster members": [
+            command("cluster", "members", has='(?s)("addr": ?"127.*){3}'), as_corrosion("cluster", "members", has=r"({\n( [^\n]*\n)+}\n){2}")],
+        "cluster membership-states": as_corrosion("cluster", "membership-states", has=r' INFO [^\n]*\n(.*?"state": "Alive"\n}\n){2}'),
+        "cluster rejoin": command("cluster", "rejoin", node=2, has="joining the cluster again"),
+        "cluster set-id": as_corrosion("cluster", "set-id", "0", has=r" INFO corrosion::admin: setting new cluster id: 0 [^\n]*\n"),
+        "sync generate": as_corrosion("sync", "generate", has=r' INFO [^\n]*\n{\n  "actor_id".*"partial_need": {}\n}\n'),
+        "sync check-bookie-consistency": as_corrosion("sync", "check-bookie-consistency", has=r' INFO [^\n]*\n{.*"ok": true.*}\n'),
+        "sync reconcile-gaps": as_corrosion("sync", "reconcile-gaps", has=" INFO corrosion::admin: reconciling gaps for 0 actors.*"),
+        "sync process-buffered-changes": command("sync", "process-buffered-changes", NOBODY, "1", code=1, has="not fully buffered"),
+        "actor version": own_version,
+        "subs list": as_corrosion("subs", "list", has=r'\[\n  {\n    "hash": .*\]\n'),
+        "subs info": subscription,
+        "log set": [command("log", "set", "info"), command("log", "set", "a=b=c", code=1, has="a=b=c")],
+        "log reset": command("log", "reset"),
         "tls ca generate": certificate(0, "tls", "ca", "generate"),
         "tls server generate": certificate(1, "tls", "server", "generate", "127.0.0.1"),
         "tls client generate": certificate(2, "tls", "client", "generate"),
-        "db lock": missing("db", "lock", "true"),
-        "db sample-changes": missing("db", "sample-changes"),
-        "reload-dicts": missing("reload-dicts"),
+        "db lock": command("db", "lock", "sh -c 'echo held; exit 3'", code=3, has="^held\n$"),
+        "db sample-changes": command("db", "sample-changes", "--out", "{0}/samples", "--limit", "1", has="wrote 1 change samples"),
+        "reload-dicts": as_corrosion("reload-dicts", has=r".*\(0 decoder dicts\).*Successfully reloaded.*"),
         "template": command("template", "{0}/config.toml:{0}/copied.toml", "--dry-run", has=r"\+\[api\]"),
         "template --once": command("template", "{0}/none.rhai:{0}/none", "--once", code=1, has="none.rhai"),
         "consul sync": consul_sync,
-        "plumtree stats": missing("plumtree", "stats"),
+        "plumtree stats": command("plumtree", "stats", has='"known_peers": 2'),
     },
     "Admin socket": {
         '"Ping"': admin("Ping", "Success"),

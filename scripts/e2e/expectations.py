@@ -192,10 +192,6 @@ def command(*arguments, has="", code=0, node=1, environment=None):
     return verify
 
 
-def missing(*arguments):
-    return command(*arguments, code=2, has="there is no command")
-
-
 def admin(request, *patterns, node=1):
     """The frames that the admin socket answers with, and no others."""
     def verify(cluster):

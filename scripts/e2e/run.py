@@ -26,6 +26,7 @@ import bad_input  # noqa: E402
 import budget  # noqa: E402
 import checks  # noqa: E402
 import command_line  # noqa: E402
+import command_tools  # noqa: E402
 import compatibility  # noqa: E402
 import compressing  # noqa: E402
 import consul  # noqa: E402
@@ -45,6 +46,7 @@ import proxies  # noqa: E402
 import quick_starts  # noqa: E402
 import readers  # noqa: E402
 import recorded_admin  # noqa: E402
+import recorded_commands  # noqa: E402
 import recording  # noqa: E402
 import refusals  # noqa: E402
 import registrars  # noqa: E402
@@ -64,6 +66,7 @@ import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
+    recorded_commands, command_tools,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,

@@ -77,7 +77,7 @@ struct HelpText {
 extension Level {
     /// The command and all that may follow it, in pieces that belong together.
     var usage: [String] {
-        let parameters = entries.filter(\.isVisible).map { entry in
+        let parameters = entries.filter { $0.isVisible && $0.isInUsage }.map { entry in
             let spelling = entry.spelling + (entry.parameter.isRepeated ? " ..." : "")
             return entry.parameter.isRequired ? spelling : "[\(spelling)]"
         }

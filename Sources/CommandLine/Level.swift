@@ -8,6 +8,7 @@ struct Level {
         let valueName: String
         /// The heading in the help; empty for the common one.
         let section: String
+        let isInUsage: Bool
 
         /// `--config <path>`, `--json` or `<file>`.
         var spelling: String {
@@ -117,7 +118,7 @@ private struct Declarations {
 
     init(groups: [DeclaredGroup] = []) { self.groups = groups }
 
-    mutating func collect(_ arguments: any ParsableArguments, section: String) {
+    mutating func collect(_ arguments: any ParsableArguments, section: String, isInUsage: Bool = true) {
         for property in Mirror(reflecting: arguments).children {
             if let parameter = property.value as? DeclaredParameter {
                 // The compiler puts an underscore before the name of a wrapper.
@@ -125,10 +126,10 @@ private struct Declarations {
                 entries.append(
                     Level.Entry(
                         parameter: parameter, names: parameter.names.resolved(for: word), valueName: parameter.help.valueName ?? word,
-                        section: section))
+                        section: section, isInUsage: isInUsage))
             } else if let group = property.value as? DeclaredGroup {
                 if !groups.contains(where: { group.share($0) }) { groups.append(group) }
-                collect(group.arguments, section: group.title.isEmpty ? section : group.title)
+                collect(group.arguments, section: group.title.isEmpty ? section : group.title, isInUsage: isInUsage && group.isInUsage)
             }
         }
     }

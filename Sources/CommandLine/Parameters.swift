@@ -147,8 +147,10 @@ public final class Flag: DeclaredParameter {
 public final class OptionGroup<Group: ParsableArguments>: DeclaredGroup {
     public private(set) var wrappedValue = Group()
 
-    /// - Parameter title: the heading in the help; without one they are among the other options.
-    public override init(title: String = "") { super.init(title: title) }
+    /// - Parameters:
+    ///   - title: the heading in the help; without one they are among the other options.
+    ///   - isInUsage: false leaves them out of the line of usage, which errors print too. The help explains them all the same.
+    public override init(title: String = "", isInUsage: Bool = true) { super.init(title: title, isInUsage: isInUsage) }
 
     override var arguments: any ParsableArguments { wrappedValue }
 
@@ -162,8 +164,12 @@ public final class OptionGroup<Group: ParsableArguments>: DeclaredGroup {
 /// An `OptionGroup` of any type.
 public class DeclaredGroup {
     let title: String
+    let isInUsage: Bool
 
-    fileprivate init(title: String) { self.title = title }
+    fileprivate init(title: String, isInUsage: Bool) {
+        self.title = title
+        self.isInUsage = isInUsage
+    }
 
     var arguments: any ParsableArguments { preconditionFailure("only OptionGroup is one") }
 

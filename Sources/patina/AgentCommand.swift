@@ -9,9 +9,9 @@ struct AgentCommand: ParsableCommand {
         commandName: "agent",
         abstract: "Runs an agent until SIGTERM or SIGINT.",
         discussion: """
-            It logs to standard error, or called as corrosion to standard output; PATINA_LOG or RUST_LOG sets the level (trace, debug, info, warning, error). A signal makes \
-            it leave the cluster, finish its commits and exit with 0 within 5 seconds; it exits with 1 when it cannot start or its storage \
-            fails.
+            It logs to standard error, or called as corrosion to standard output; PATINA_LOG or RUST_LOG sets the level (trace, debug, \
+            info, warning, error). A signal makes it leave the cluster, finish its commits and exit with 0 within 5 seconds; it exits with \
+            1 when it cannot start or its storage fails.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -41,7 +41,7 @@ struct ClusterAudit: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() async throws {
         let client = AdminClient(path: try global.adminSocket())

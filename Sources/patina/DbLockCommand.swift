@@ -10,7 +10,7 @@ struct DbLock: ParsableCommand {
         commandName: "lock", abstract: "Runs a command while nobody can change the database's files.",
         discussion: """
             For snapshots of a file system and the like; the database is its file together with PATH-wal. Waits up to 30 seconds for a \
-            transaction that is under way. Meanwhile the agent answers queries; writes wait, and fail after 5 seconds. What other nodes \
+            transaction that is under way. Meanwhile the agent answers queries; writes wait, and may fail after 5 s. What other nodes \
             wrote comes afterwards. `patina backup` makes a copy without holding anybody up.
 
             Exit codes: that of the command; 1 when a signal ended it, it cannot be started, or the database cannot be locked.

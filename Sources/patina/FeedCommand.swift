@@ -20,7 +20,7 @@ struct FeedCommand: ParsableCommand {
     @Option(name: .customLong("table"), help: ArgumentHelp("Only changes of this table. May be repeated.", valueName: "name"))
     var tables: [String] = []
 
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     private static let columns = ["id", "commit", "table", "type", "key", "old", "new", "actor", "version"]
 

@@ -2,14 +2,21 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaJSON
 
+private struct CSVOption: ParsableArguments {
+    @Flag(help: "Print CSV, the names of the columns first.")
+    var csv = false
+}
+
 /// How a command prints its data: `--json`, `--csv`, a table where somebody looks, and else the command's plain text, which programs read
 /// and which therefore never changes.
 struct FormatOptions: ParsableArguments {
     @Flag(help: "Print JSON.")
     var json = false
 
-    @Flag(help: "Print CSV, the names of the columns first.")
-    var csv = false
+    // Errors of usage are plain text too, and theirs is older than this option.
+    @OptionGroup(isInUsage: false) private var later: CSVOption
+
+    var csv: Bool { later.csv }
 
     func validate() throws {
         if json, csv { throw ValidationError("--json and --csv exclude each other.") }

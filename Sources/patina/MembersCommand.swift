@@ -14,7 +14,7 @@ struct ClusterMembers: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() async throws {
         if format.form != nil {
@@ -57,7 +57,7 @@ struct ClusterMembershipStates: ParsableCommand {
     )
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() async throws {
         let answer = try await AdminAnswer(to: .membershipStates, global, dialect: format.dialect)

@@ -21,7 +21,7 @@ struct Query: ParsableCommand {
     @Flag(help: "Print the names of the columns first.")
     var columns = false
 
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
         let client = try global.client()
@@ -61,7 +61,7 @@ struct Execute: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var statement: StatementOptions
-    @OptionGroup var format: FormatOptions
+    @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
         let client = try global.client()

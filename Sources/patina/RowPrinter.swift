@@ -100,7 +100,7 @@ struct RowPrinter {
         }
     }
 
-    /// What is too wide for the terminal stands one below the other, broken between words. A word that is too long stays whole, to be copied.
+    /// Cells that are too wide for the terminal stand below each other, broken between words. A long word stays whole, to be copied.
     private static func printBlock(_ cells: [(title: String, text: String)], width: Int) {
         let indentation = min(cells.map(\.title.count).max() ?? 0, width / 2) + 2
         for (title, text) in cells {

@@ -15,7 +15,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
 
     public var description: String {
         switch self {
-        case .exists(let path): "\(path) exists already; give --force to replace it, or work in another folder"
+        case .exists(let path): "\(path) exists already; give --force to replace it, or --out with another folder"
         case .unreadable(let path, let reason): "cannot read \(path): \(reason)"
         case .unwritable(let path, let reason): "cannot write \(path): \(reason)"
         case .malformed(let path, let reason): "\(path) cannot be used: \(reason)"

@@ -23,6 +23,18 @@ struct CertificateFiles {
         }
     }
 
+    /// Writes both as any other files are written: those that exist keep their owner and their rights.
+    func overwrite(certificate: [UInt8], key: [UInt8]) throws(CertificateError) {
+        for (bytes, path) in [(key, keyPath), (certificate, certificatePath)] {
+            do throws(SystemError) { try Files.write(bytes, to: path) } catch { throw .unwritable(path: path, reason: error.reason) }
+        }
+    }
+
+    func makeFolder() throws(CertificateError) {
+        guard let folder = Files.parent(of: certificatePath) else { return }
+        do throws(SystemError) { try Files.makeDirectory(folder) } catch { throw .unwritable(path: folder, reason: error.reason) }
+    }
+
     /// Certificates and keys have a few kilobytes; more than this is something else.
     private static let byteLimit = 1 << 20
 

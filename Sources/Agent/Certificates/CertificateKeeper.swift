@@ -153,7 +153,8 @@ final class CertificateKeeper: Sendable {
 
     /// Certificates between nodes that do not say that they are a member's: those of earlier releases and of other tools.
     private var nameless: [Certificate] {
-        guard gossip.areVerified else { return [] }
+        // Where the program stands in for Corrosion it makes such certificates itself, and they work.
+        guard gossip.areVerified, Dialect.current == .patina else { return [] }
         let files = state.withLock { $0.gossip }
         return gossip.certificates.compactMap { key, path in
             guard let pem = files[path] ?? nil, let certificate = try? MemberCertificate(pem, of: path), !certificate.isMembers

@@ -30,16 +30,7 @@ public enum Certificates {
     public static func generateAuthority(
         certificate: String = authorityCertificateFile, key: String = authorityKeyFile, force: Bool = false
     ) throws(CertificateError) {
-        let files = CertificateFiles(certificatePath: certificate, keyPath: key)
-        try files.demandAbsence(unless: force)
-        try issue(files, force: force) { (key) throws(X509Error) in
-            let made = try make(commonName: "Corrosion Root CA", key, validity: authorityValidity)
-            try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 1, -1))
-            try made.setUsage(GNUTLS_KEY_DIGITAL_SIGNATURE | GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN)
-            try made.setSubjectKeyIdentifier(of: key)
-            try made.sign(by: made, key)
-            return made
-        }
+        try generate(.authority, as: .init(certificate: certificate, key: key), force: force)
     }
 
     /// Makes a certificate for a node in the server's role.
@@ -52,14 +43,7 @@ public enum Certificates {
         hosts: [String], authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = serverCertificateFile, key: String = serverKeyFile, validity: Duration? = nil, force: Bool = false
     ) throws(CertificateError) {
-        guard !hosts.isEmpty else { throw .noHost }
-        var names: [Name] = []
-        for host in hosts { names.append(try name(of: host)) }
-        names.append(.host(MemberCertificate.name))
-        try generateLeaf(
-            CertificateFiles(certificatePath: certificate, keyPath: key), authority: authority, names: names,
-            // A node may use this certificate in both roles.
-            purposes: [GNUTLS_KP_TLS_WWW_SERVER, GNUTLS_KP_TLS_WWW_CLIENT], validity: validity, force: force)
+        try generate(.server(hosts: hosts, by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
     /// Makes a certificate for a node in the client's role.
@@ -69,9 +53,7 @@ public enum Certificates {
         authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = clientCertificateFile, key: String = clientKeyFile, validity: Duration? = nil, force: Bool = false
     ) throws(CertificateError) {
-        try generateLeaf(
-            CertificateFiles(certificatePath: certificate, keyPath: key), authority: authority, names: [.host(MemberCertificate.name)],
-            purposes: [GNUTLS_KP_TLS_WWW_CLIENT], validity: validity, force: force)
+        try generate(.client(by: authority), as: .init(certificate: certificate, key: key), validity: validity, force: force)
     }
 
     /// Makes a certificate for a program that calls the HTTP API. It does not make a member.
@@ -79,12 +61,51 @@ public enum Certificates {
         authority: AgentConfiguration.KeyPair = .init(certificate: authorityCertificateFile, key: authorityKeyFile),
         certificate: String = programCertificateFile, key: String = programKeyFile, force: Bool = false
     ) throws(CertificateError) {
-        try generateLeaf(
-            CertificateFiles(certificatePath: certificate, keyPath: key), authority: authority, names: [],
-            purposes: [GNUTLS_KP_TLS_WWW_CLIENT], validity: nil, force: force)
+        try generate(.program(by: authority), as: .init(certificate: certificate, key: key), force: force)
+    }
+
+    /// Whom a certificate is for, and where the authority is that signs it.
+    package enum Holder {
+        case authority
+        case server(hosts: [String], by: AgentConfiguration.KeyPair)
+        case client(by: AgentConfiguration.KeyPair)
+        case program(by: AgentConfiguration.KeyPair)
+    }
+
+    /// Makes a key and a certificate, and writes both. Their folder is made when it is missing.
+    ///
+    /// - Parameter dialect: Corrosion's certificates say less (not that they are a member's), and its files are written as any others:
+    ///   over what is there, which keeps its rights, or for all to read.
+    package static func generate(
+        _ holder: Holder, as paths: AgentConfiguration.KeyPair, validity: Duration? = nil, force: Bool, dialect: Dialect = .patina
+    ) throws(CertificateError) {
+        let files = CertificateFiles(certificatePath: paths.certificate, keyPath: paths.key)
+        try files.demandAbsence(unless: force || dialect == .corrosion)
+        let made: Issued
+        switch holder {
+        case .authority:
+            made = try makeAuthority(dialect: dialect)
+        case .server(let hosts, let authority):
+            made = try makeLeaf(.server(names(of: hosts)), by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
+        case .client(let authority):
+            made = try makeLeaf(.client, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
+        case .program(let authority):
+            made = try makeLeaf(.program, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
+        }
+        try files.makeFolder()
+        switch dialect {
+        case .patina: try files.write(certificate: made.certificate, key: made.key, replacing: force)
+        case .corrosion: try files.overwrite(certificate: made.certificate, key: made.key)
+        }
     }
 
     // MARK: Making
+
+    /// A certificate and its private key, as PEM.
+    struct Issued: Hashable {
+        var certificate: [UInt8]
+        var key: [UInt8]
+    }
 
     /// What a certificate is for, as peers compare it.
     fileprivate enum Name {
@@ -93,45 +114,78 @@ public enum Certificates {
         case host(String)
     }
 
-    private static func generateLeaf(
-        _ files: CertificateFiles, authority: AgentConfiguration.KeyPair, names: [Name], purposes: [String], validity: Duration?,
-        force: Bool
-    ) throws(CertificateError) {
-        try files.demandAbsence(unless: force)
-        let (issuer, issuerKey) = try load(authority)
-        try issue(files, force: force) { (key) throws(X509Error) in
-            let made = try make(commonName: "r.u.local", key, validity: validity ?? leafValidity)
-            try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))
-            try made.setUsage(GNUTLS_KEY_DIGITAL_SIGNATURE)
-            for purpose in purposes { try made.set("key_purpose", gnutls_x509_crt_set_key_purpose_oid(made.handle, purpose, 0)) }
-            for name in names { try made.add(name) }
+    private enum Leaf {
+        case server([Name])
+        case client
+        case program
+    }
+
+    static func makeAuthority(dialect: Dialect = .patina) throws(CertificateError) -> Issued {
+        try issue(authorityCertificateFile) { (key) throws(X509Error) in
+            let made = try make(commonName: "Corrosion Root CA", key, validity: remaining(of: authorityValidity, dialect))
+            try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 1, -1))
+            try made.setUsage((dialect == .patina ? GNUTLS_KEY_DIGITAL_SIGNATURE : 0) | GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN)
             try made.setSubjectKeyIdentifier(of: key)
-            if let identifier = issuer.subjectKeyIdentifier {
-                try made.set("authority_key_id", gnutls_x509_crt_set_authority_key_id(made.handle, identifier, identifier.count))
-            }
-            try made.sign(by: issuer, issuerKey)
+            try made.sign(by: made, key)
             return made
         }
     }
 
-    /// Makes a key and what `make` makes of it, and writes both.
-    private static func issue(
-        _ files: CertificateFiles, force: Bool, _ make: (X509Key) throws(X509Error) -> X509Certificate
-    ) throws(CertificateError) {
-        let certificate: [UInt8]
-        let key: [UInt8]
-        do throws(X509Error) {
-            let made = try X509Key.makeP384()
-            certificate = try make(made).pem()
-            key = try pemText("PRIVATE KEY", made.numbers().pkcs8)
-        } catch {
-            throw .malformed(path: files.certificatePath, reason: "\(error)")
+    /// What a member at this address shows in both roles.
+    static func makeMember(at address: Address, by signer: Signer) throws(CertificateError) -> Issued {
+        try makeLeaf(.server(names(of: [address.host])), by: signer, validity: nil, dialect: .patina)
+    }
+
+    private static func makeLeaf(_ leaf: Leaf, by signer: Signer, validity: Duration?, dialect: Dialect) throws(CertificateError) -> Issued
+    {
+        let membership: [Name] = dialect == .patina ? [.host(MemberCertificate.name)] : []
+        var (names, purposes, commonName, file): ([Name], [String], String?, String) = ([], [GNUTLS_KP_TLS_WWW_CLIENT], "r.u.local", "")
+        switch leaf {
+        case .server(let hosts):
+            // A node may use this certificate in both roles.
+            (names, purposes, file) = (hosts + membership, [GNUTLS_KP_TLS_WWW_SERVER, GNUTLS_KP_TLS_WWW_CLIENT], serverCertificateFile)
+        case .client:
+            (names, file) = (membership, clientCertificateFile)
+            if dialect == .corrosion { commonName = nil }
+        case .program:
+            file = programCertificateFile
         }
-        try files.write(certificate: certificate, key: key, replacing: force)
+        return try issue(file) { (key) throws(X509Error) in
+            let made = try make(commonName: commonName, key, validity: validity ?? remaining(of: leafValidity, dialect))
+            if dialect == .patina {
+                try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))
+                try made.setUsage(GNUTLS_KEY_DIGITAL_SIGNATURE)
+            }
+            for purpose in purposes { try made.set("key_purpose", gnutls_x509_crt_set_key_purpose_oid(made.handle, purpose, 0)) }
+            for name in names { try made.add(name) }
+            try made.setSubjectKeyIdentifier(of: key)
+            if let identifier = signer.certificate.subjectKeyIdentifier {
+                try made.set("authority_key_id", gnutls_x509_crt_set_authority_key_id(made.handle, identifier, identifier.count))
+            }
+            try made.sign(by: signer.certificate, signer.key)
+            return made
+        }
+    }
+
+    /// Makes a key, and what `make` makes of it.
+    ///
+    /// - Parameter file: what a message calls the certificate.
+    private static func issue(_ file: String, _ make: (X509Key) throws(X509Error) -> X509Certificate) throws(CertificateError) -> Issued {
+        do throws(X509Error) {
+            let key = try X509Key.makeP384()
+            return Issued(certificate: try make(key).pem(), key: try pemText("PRIVATE KEY", key.numbers().pkcs8))
+        } catch {
+            throw .malformed(path: file, reason: "\(error)")
+        }
+    }
+
+    /// How long a new certificate is valid from now on. Corrosion's span whole years, the time before now included.
+    private static func remaining(of validity: Duration, _ dialect: Dialect) -> Duration {
+        dialect == .corrosion ? validity - .seconds(clockTolerance) : validity
     }
 
     /// A certificate that lacks its extensions and its signature.
-    private static func make(commonName: String, _ key: X509Key, validity: Duration) throws(X509Error) -> X509Certificate {
+    private static func make(commonName: String?, _ key: X509Key, validity: Duration) throws(X509Error) -> X509Certificate {
         let made = try X509Certificate()
         let now = time(nil)
         let end = now + Int(validity.components.seconds)
@@ -142,28 +196,20 @@ public enum Certificates {
         try made.set("serial", gnutls_x509_crt_set_serial(made.handle, serial, serial.count))
         try made.set("activation_time", gnutls_x509_crt_set_activation_time(made.handle, min(now, end) - clockTolerance))
         try made.set("expiration_time", gnutls_x509_crt_set_expiration_time(made.handle, end))
-        try made.set(
-            "dn", gnutls_x509_crt_set_dn_by_oid(made.handle, GNUTLS_OID_X520_COMMON_NAME, 0, commonName, UInt32(commonName.utf8.count)))
+        if let commonName {
+            let count = UInt32(commonName.utf8.count)
+            try made.set("dn", gnutls_x509_crt_set_dn_by_oid(made.handle, GNUTLS_OID_X520_COMMON_NAME, 0, commonName, count))
+        }
         try made.set("key", gnutls_x509_crt_set_key(made.handle, key.handle))
         return made
     }
 
-    private static func load(_ authority: AgentConfiguration.KeyPair) throws(CertificateError) -> (X509Certificate, X509Key) {
-        let certificateText = try CertificateFiles.read(authority.certificate)
-        let keyText = try CertificateFiles.read(authority.key)
-        guard let certificate = try? X509Certificate(pem: certificateText) else {
-            throw .malformed(path: authority.certificate, reason: "it is not a certificate in PEM form")
-        }
-        guard let key = try? X509Key(pem: keyText) else {
-            throw .malformed(path: authority.key, reason: "it is not a private key in PEM form")
-        }
-        guard let identifier = try? key.identifier(), identifier == (try? certificate.identifier()) else {
-            throw .mismatch(certificate: authority.certificate, key: authority.key)
-        }
-        guard certificate.isAuthority else {
-            throw .malformed(path: authority.certificate, reason: "it is no authority's certificate")
-        }
-        return (certificate, key)
+    /// Throws unless a server certificate can name all of these.
+    package static func check(hosts: [String]) throws(CertificateError) { _ = try names(of: hosts) }
+
+    private static func names(of hosts: [String]) throws(CertificateError) -> [Name] {
+        guard !hosts.isEmpty else { throw .noHost }
+        return try hosts.map(name(of:))
     }
 
     private static func name(of host: String) throws(CertificateError) -> Name {

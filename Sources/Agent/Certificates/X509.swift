@@ -47,6 +47,9 @@ final class X509Key {
         }
     }
 
+    /// Whether its private part goes with its public one.
+    var isSound: Bool { gnutls_x509_privkey_verify_params(handle) == 0 }
+
     /// The numbers of a key on P-384, of 48 bytes each.
     struct Numbers {
         static let byteCount = 48
@@ -125,6 +128,19 @@ final class X509Certificate {
         return gnutls_x509_crt_get_basic_constraints(handle, &critical, &authority, &pathLength) >= 0 && authority != 0
     }
 
+    /// Whether it is for an IP address or a DNS name.
+    func names(_ host: String) -> Bool { gnutls_x509_crt_check_hostname(handle, host) != 0 }
+
+    /// Whether one of the authorities has signed it, whatever the time.
+    func isSigned(byOneOf authorities: [X509Certificate]) -> Bool {
+        let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
+        let handles: [gnutls_x509_crt_t?] = authorities.map(\.handle)
+        var status: UInt32 = 0
+        return withExtendedLifetime(authorities) {
+            gnutls_x509_crt_verify(handle, handles, UInt32(handles.count), flags, &status) == 0 && status == 0
+        }
+    }
+
     /// The extension of that name; nil when there is none.
     var subjectKeyIdentifier: [UInt8]? {
         try? buffer("gnutls_x509_crt_get_subject_key_id") { gnutls_x509_crt_get_subject_key_id(handle, $0, $1, nil) }
@@ -135,6 +151,19 @@ final class X509Certificate {
         try X509Error.check("gnutls_x509_crt_export2", gnutls_x509_crt_export2(handle, GNUTLS_X509_FMT_PEM, &text))
         return taken(text)
     }
+}
+
+/// The blocks of a text that have this label, each as a file would have it: without the blanks that mails and terminals put around lines.
+func pemBlocks(_ label: String, in text: String) -> [[UInt8]] {
+    var blocks: [[UInt8]] = []
+    var block: String?
+    for words in text.split(whereSeparator: \.isNewline).map({ $0.split(whereSeparator: \.isWhitespace) }) where !words.isEmpty {
+        let line = words.joined(separator: " ")
+        if line == "-----BEGIN \(label)-----" { block = "" }
+        block? += line + "\n"
+        if line == "-----END \(label)-----", let whole = block.take() { blocks.append(Array(whole.utf8)) }
+    }
+    return blocks
 }
 
 /// PEM text around bytes.

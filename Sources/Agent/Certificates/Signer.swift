@@ -1,0 +1,41 @@
+extension Certificates {
+    /// The reason in `CertificateError.malformed` when a file has no key.
+    package static let noKeyReason = "it is not a private key in PEM form"
+
+    /// An authority that can sign.
+    struct Signer {
+        let certificate: X509Certificate
+        let key: X509Key
+
+        /// - Parameter dialect: which file is named when both are wrong; Corrosion looks at the key first.
+        init(_ files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
+            let texts = Issued(certificate: try CertificateFiles.read(files.certificate), key: try CertificateFiles.read(files.key))
+            try self.init(texts, of: files, dialect: dialect)
+        }
+
+        /// Of several certificates, as a file has them while one authority takes the place of another, that of the key is taken.
+        ///
+        /// - Parameter files: what messages call the texts.
+        init(_ texts: Issued, of files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
+            let blocks = [texts.certificate] + pemBlocks("CERTIFICATE", in: String(decoding: texts.certificate, as: UTF8.self))
+            let certificates = blocks.compactMap { try? X509Certificate(pem: $0) }
+            let key = try? X509Key(pem: texts.key)
+            if certificates.isEmpty, key != nil || dialect == .patina {
+                throw .malformed(path: files.certificate, reason: "it is not a certificate in PEM form")
+            }
+            guard let key else { throw .malformed(path: files.key, reason: noKeyReason) }
+            guard let certificate = certificates.first(where: key.belongs(to:)) else {
+                throw .mismatch(certificate: files.certificate, key: files.key)
+            }
+            guard certificate.isAuthority else { throw .malformed(path: files.certificate, reason: "it is no authority's certificate") }
+            (self.certificate, self.key) = (certificate, key)
+        }
+    }
+}
+
+extension X509Key {
+    func belongs(to certificate: X509Certificate) -> Bool {
+        guard let identifier = try? identifier() else { return false }
+        return identifier == (try? certificate.identifier())
+    }
+}

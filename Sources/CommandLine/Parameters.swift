@@ -18,7 +18,8 @@ public class DeclaredParameter {
     let isRepeated: Bool
     /// True when the value may be the name of a file, for all that the type says.
     let isText: Bool
-    fileprivate(set) var isGiven = false
+    /// True when the command line has it.
+    package fileprivate(set) var isGiven = false
 
     fileprivate init(
         _ kind: Kind, _ names: NameSpecification, _ help: ArgumentHelp, defaultText: String = "", isRequired: Bool = false,

@@ -20,7 +20,7 @@ struct Patina: ParsableCommand {
         version: Version.current,
         subcommands: [
             AgentCommand.self, Query.self, Execute.self, FeedCommand.self, TemplateCommand.self, ServiceCommand.self, ConsulCommand.self,
-            ConfigCommand.self, TableCommand.self, ImportCommand.self,
+            InitCommand.self, ConfigCommand.self, TableCommand.self, ImportCommand.self,
             SyncCommand.self, ActorCommand.self, SubsCommand.self, LogCommand.self, PlumtreeCommand.self, ReloadDictionaries.self,
             Cluster.self, Reload.self, BackupCommand.self, RestoreCommand.self, TLS.self, Db.self, SchemaCommand.self, Sim.self,
             Live.self, Compare.self, Dev.self,
@@ -32,7 +32,10 @@ struct Patina: ParsableCommand {
 /// Options that every command takes, before or after its name.
 struct GlobalOptions: ParsableArguments {
     @Option(name: [.short, .customLong("config")], help: ArgumentHelp("The configuration file.", valueName: "path"))
-    var configurationPath = AgentConfiguration.defaultFile
+    var configurationPath = HostSetup.usualConfiguration
+
+    /// Whether the command line says where the configuration is.
+    var namesConfiguration: Bool { _configurationPath.isGiven }
 
     @Option(
         help: ArgumentHelp(

@@ -36,6 +36,7 @@ import development  # noqa: E402
 import endpoints  # noqa: E402
 import exhaustion  # noqa: E402
 import files  # noqa: E402
+import first_steps  # noqa: E402
 import health  # noqa: E402
 import live  # noqa: E402
 import migrating  # noqa: E402
@@ -71,6 +72,8 @@ MODULES = [
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql,
+    pauses, compressing,
+    first_steps,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

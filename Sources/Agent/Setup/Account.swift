@@ -1,0 +1,54 @@
+import Glibc
+import PatinaIO
+
+/// A user of this host.
+struct Account: Hashable {
+    let name: String
+    let user: uid_t
+    let group: gid_t
+
+    /// How long `useradd` may take.
+    private static let patience = Duration.seconds(60)
+
+    /// Who runs this program; containers have users without a name.
+    static var current: Account { Account(getpwuid(geteuid())) ?? Account(name: "\(geteuid())", user: geteuid(), group: getegid()) }
+
+    static func named(_ name: String) -> Account? { Account(getpwnam(name)) }
+
+    static func owner(of path: String) -> Account? {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        return Account(getpwuid(status.st_uid)) ?? Account(name: "\(status.st_uid)", user: status.st_uid, group: status.st_gid)
+    }
+
+    /// Has the system make a user for a daemon, with a group of the same name.
+    static func make(_ name: String, home: String) throws(SetupError) -> Account {
+        let arguments = ["--system", "--user-group", "--no-create-home", "--home-dir", home, "--shell", "/usr/sbin/nologin", "--", name]
+        // `su` leaves the folders of root's programs out.
+        let program = ["/usr/sbin/useradd", "/sbin/useradd"].first(where: Files.exists) ?? "useradd"
+        if let process = try? spawnProcess(program, arguments, environment: Environment.variables, output: STDERR_FILENO) {
+            _ = waitForProcess(process, atMost: patience)
+        }
+        guard let made = named(name) else {
+            throw SetupError("useradd has not made the user \(name): make it as this system does, or name another one with --user")
+        }
+        return made
+    }
+
+    /// The first folder on the way to an absolute path, or the path itself, whose mode does not let this user pass, or run it.
+    func obstacle(to path: String) -> String? {
+        guard user != 0 else { return nil }
+        if let parent = Files.parent(of: path), let above = obstacle(to: parent) { return above }
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        let bit = status.st_uid == user ? S_IXUSR : status.st_gid == group ? S_IXGRP : S_IXOTH
+        return status.st_mode & bit == 0 ? path : nil
+    }
+}
+
+extension Account {
+    private init?(_ entry: UnsafeMutablePointer<passwd>?) {
+        guard let entry = entry?.pointee, let name = entry.pw_name else { return nil }
+        self.init(name: String(cString: name), user: entry.pw_uid, group: entry.pw_gid)
+    }
+}

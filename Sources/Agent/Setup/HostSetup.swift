@@ -1,0 +1,242 @@
+import Glibc
+import PatinaIO
+import PatinaProtocol
+import PatinaRuntime
+import PatinaTOML
+
+/// Makes this host a member of a cluster: its configuration, certificates, folders, user and unit. It starts nothing.
+///
+/// Nothing that is there is lost, and a failure takes back the files that were made.
+package struct HostSetup {
+    /// Where the package has the configuration, and where one is written unless another place is named.
+    package static let systemConfiguration = "/etc/patina/config.toml"
+    package static let usualPort: UInt16 = 4_001
+    private static let systemDatabase = "/var/lib/patina/state.db"
+    private static let systemUser = "patina"
+    private static let usualAPI = Address(ipv4: 0x7F00_0001, port: 8_080)
+
+    /// The file that commands read when none is named: Corrosion's, unless there surely is none, and there is Patina's.
+    package static var usualConfiguration: String {
+        let corrosions = AgentConfiguration.defaultFile
+        guard Dialect.current == .patina, access(corrosions, F_OK) != 0, errno == ENOENT else { return corrosions }
+        return access(systemConfiguration, F_OK) == 0 || errno == EACCES ? systemConfiguration : corrosions
+    }
+
+    /// An absolute path. The certificates and the folder for schema files are put beside it.
+    package let configurationFile: String
+    /// For a configuration that is not there yet; nil: the usual ones.
+    package var database: String?
+    package var api: Address?
+    package var adminSocket: String?
+    /// Who runs the agent; nil: see `account`.
+    package var user: String?
+    /// Where the agent listens, when others reach it at an address that the host does not have.
+    package var listen: Address?
+
+    package init(configurationFile: String) { self.configurationFile = Self.absolute(configurationFile) }
+
+    /// What was done, and what is left to do.
+    package struct Outcome {
+        /// A sentence each.
+        package var notes: [String] = []
+        /// The command that starts the agent.
+        package var start = ""
+    }
+
+    private var folder: String { Files.parent(of: configurationFile) ?? "/" }
+    private var isSystemWide: Bool { configurationFile == Self.systemConfiguration }
+    package var authorityKeyFile: String { "\(folder)/\(Certificates.authorityKeyFile)" }
+
+    /// Makes an authority, and this host its first member.
+    package func found(at address: Address) throws -> Outcome {
+        let authority = try Certificates.makeAuthority()
+        let signer = try Certificates.Signer(
+            authority, of: .init(certificate: Certificates.authorityCertificateFile, key: authorityKeyFile))
+        let member = try Certificates.makeMember(at: address, by: signer)
+        return try setUp(
+            Invitation(address: address, bootstrap: [], member: member, authorities: authority.certificate), key: authority.key)
+    }
+
+    package func join(by invitation: Invitation) throws -> Outcome { try setUp(invitation, key: nil) }
+
+    /// Puts the certificate and the key of an invitation in the place of those that a member has, and returns their paths.
+    package static func renew(_ configuration: AgentConfiguration, by invitation: Invitation) throws -> AgentConfiguration.KeyPair {
+        let (files, authority): (AgentConfiguration.KeyPair, String)
+        switch configuration.gossip.security {
+        case .mutual(let pair, let file, _), .server(let pair, let file?): (files, authority) = (pair, file)
+        case .plaintext, .server(_, nil): throw SetupError("this host has no certificate of an authority: `patina init join` gives it one")
+        }
+        let own = configuration.gossip.external ?? configuration.gossip.bind
+        guard own.isUnspecified ? invitation.address.isOfThisMachine : own.host == invitation.address.host else {
+            throw SetupError("the invitation is for \(invitation.address.host), and this host is \(own.host): invite that address")
+        }
+        let text = String(decoding: try CertificateFiles.read(authority), as: UTF8.self)
+        let trusted = pemBlocks("CERTIFICATE", in: text).compactMap { try? X509Certificate(pem: $0) }
+        guard try X509Certificate(pem: invitation.member.certificate).isSigned(byOneOf: trusted) else {
+            throw SetupError("the invitation is of another cluster: its authority is not in \(authority)")
+        }
+        let formerKey = try CertificateFiles.read(files.key)
+        try Files.renew(files.key, with: invitation.member.key)
+        do {
+            try Files.renew(files.certificate, with: invitation.member.certificate)
+        } catch {
+            try? Files.renew(files.key, with: formerKey)
+            throw error
+        }
+        return files
+    }
+
+    // MARK: Looking
+
+    /// The configuration that is there, of an agent that is alone, as the package installs one. That of any other is refused.
+    private func formerConfiguration() throws -> (bytes: [UInt8], text: String)? {
+        guard Files.exists(configurationFile) else { return nil }
+        let gossip = try AgentConfiguration.load(file: configurationFile, environment: [:]).gossip
+        guard gossip.security == .plaintext, gossip.bind.isLoopback, gossip.external == nil, gossip.bootstrap.isEmpty else {
+            throw SetupError(
+                "this host is set up already: \(configurationFile) makes it \(gossip.external ?? gossip.bind) in a cluster. `patina init "
+                    + "renew` gives it a new certificate; --config with a file in another folder sets up another agent")
+        }
+        guard database == nil, api == nil, adminSocket == nil else {
+            throw SetupError("\(configurationFile) exists: say there what --db-path, --api-addr and --admin-path say")
+        }
+        let bytes = try Files.read(configurationFile, limit: AgentConfiguration.maximumFileBytes)
+        return (bytes, try SavedText.decode(bytes))
+    }
+
+    private func newConfiguration(_ member: MemberConfiguration, former: String?) throws -> (text: String, AgentConfiguration) {
+        guard let former else {
+            let database = database.map(Self.absolute) ?? (isSystemWide ? Self.systemDatabase : "\(folder)/data/state.db")
+            let socket = adminSocket.map(Self.absolute) ?? "\(Files.parent(of: database) ?? "")/admin.sock"
+            guard socket.utf8.count <= SocketAddress.unixPathLimit else {
+                throw SetupError("\(socket) is too long for a socket (\(SocketAddress.unixPathLimit) bytes): name one with --admin-path")
+            }
+            let text = member.text(database: database, schema: "\(folder)/schema", api: api ?? Self.usualAPI, adminSocket: socket)
+            return (text, try AgentConfiguration.parse(text, file: configurationFile))
+        }
+        guard let text = member.text(changing: former), let changed = try? AgentConfiguration.parse(text, file: configurationFile) else {
+            throw SetupError(
+                "\(configurationFile) cannot be changed safely: write [gossip] as a table with one key a line, or move it away")
+        }
+        return (text, changed)
+    }
+
+    /// Who runs the agent: the user that was named; else who has data already; else `patina` for the host's own agent; else the caller.
+    private func account(data: String) throws(SetupError) -> (name: String, existing: Account?) {
+        let caller = Account.current
+        guard caller.user == 0 else {
+            guard user == nil || user == caller.name else { throw SetupError("only root can set up an agent for another user (--user)") }
+            return (caller.name, caller)
+        }
+        if let user { return (user, Account.named(user)) }
+        if let owner = Account.owner(of: data), owner.user != 0 || !Self.isEmpty(data) { return (owner.name, owner) }
+        return isSystemWide ? (Self.systemUser, Account.named(Self.systemUser)) : (caller.name, caller)
+    }
+
+    /// Throws unless the agent of this user will get at its files, and at the program where a unit names it.
+    private func demandAccess(for account: Account, data: String, program: String?) throws(SetupError) {
+        if let program, let obstacle = account.obstacle(to: program) {
+            throw SetupError(
+                "the user \(account.name) could not run \(program), because of the rights of \(obstacle): put it where all may, with "
+                    + "`install \(program) /usr/local/bin/patina`, and call that")
+        }
+        if let obstacle = account.obstacle(to: folder) ?? account.obstacle(to: Files.parent(of: data) ?? "/") {
+            throw SetupError("the user \(account.name) may not enter \(obstacle): allow it, or name another user with --user")
+        }
+        if account.user != 0, let owner = Account.owner(of: data), owner.user != account.user, geteuid() != 0 || !Self.isEmpty(data) {
+            throw SetupError("\(data) belongs to \(owner.name), and the agent runs as \(account.name): see --user and --db-path")
+        }
+    }
+
+    // MARK: Writing
+
+    /// - Parameter key: the authority's, for the host that keeps it.
+    private func setUp(_ invitation: Invitation, key: [UInt8]?) throws -> Outcome {
+        let former = try formerConfiguration()
+        let bind = listen ?? invitation.address
+        guard bind.isUnspecified || bind.isLoopback || bind.isOfThisMachine else {
+            throw SetupError(
+                "this host does not have the address \(bind.host). Is it the right terminal? Where others reach the host by an address "
+                    + "that is translated, --listen says which it has")
+        }
+        let member = MemberConfiguration(bind: bind, address: invitation.address, bootstrap: invitation.bootstrap, folder: folder)
+        let (text, configuration) = try newConfiguration(member, former: former?.text)
+        let formerFile = configurationFile + ".alone"
+        let wanted = [
+            member.authority, member.member.certificate, member.member.key, key.map { _ in authorityKeyFile },
+            former.map { _ in formerFile },
+        ]
+        if let taken = wanted.compactMap({ $0 }).first(where: Files.exists) {
+            throw SetupError(
+                "\(taken) exists already, and is not overwritten: move it away, or give --config with a file in another folder")
+        }
+
+        let data = Files.parent(of: Self.absolute(configuration.database.path)) ?? "/"
+        let (name, existing) = try account(data: data)
+        let hasUnit = isSystemWide && ServiceUnit.isUsed
+        let writesUnit = hasUnit && !ServiceUnit.exists
+        // A user that is yet to be made owns nothing, and is in no group.
+        try demandAccess(
+            for: existing ?? Account(name: name, user: .max, group: .max), data: data, program: isSystemWide ? Environment.executable : nil)
+        let account = try existing ?? Account.make(name, home: data)
+
+        // An empty folder that somebody has made for the database, or a disk that is mounted there.
+        let takesData = account.user != 0 && Account.owner(of: data).map { $0.user != account.user } == true
+        var files = NewFiles()
+        do throws(SystemError) {
+            try files.folder(folder)
+            try files.folder(data, mode: 0o750, owner: account)
+            if let key { try files.file(authorityKeyFile, key, mode: 0o600) }
+            try files.file(member.authority, invitation.authorities)
+            try files.file(member.member.certificate, invitation.member.certificate)
+            // Not for the agent's group: programs that read the database are in it.
+            try files.file(member.member.key, invitation.member.key, mode: 0o600, owner: account)
+            if writesUnit {
+                let unit = ServiceUnit.text(program: Environment.executable, configuration: configurationFile, user: account.name)
+                try files.file(ServiceUnit.path, Array(unit.utf8))
+            }
+            if takesData, chown(data, account.user, account.group) != 0 {
+                throw SystemError("cannot give \(data) to \(account.name)")
+            }
+            // The configuration comes last: with it the host counts as set up.
+            if let former {
+                try files.file(formerFile, former.bytes, mode: 0o600)
+                try Files.renew(configurationFile, with: Array(text.utf8))
+            } else {
+                try files.folder("\(folder)/schema")
+                try files.file(configurationFile, Array(text.utf8))
+            }
+        } catch {
+            files.takeBack()
+            let advice =
+                error.code == EACCES && geteuid() != 0 ? "; run this as root, or give --config with a file in a folder of yours" : ""
+            throw SetupError("\(error)\(advice)")
+        }
+
+        var outcome = Outcome()
+        if existing == nil { outcome.notes.append("made the user \(account.name)") }
+        outcome.notes += files.paths.map { "made \($0)" }
+        if takesData { outcome.notes.append("gave \(data) to \(account.name)") }
+        if former != nil { outcome.notes.append("changed [gossip] in \(configurationFile); what it said before is in \(formerFile)") }
+        if Files.exists(configuration.database.path) {
+            outcome.notes.append("kept \(configuration.database.path): its rows will be the cluster's")
+        }
+        let become = account.user == geteuid() ? "" : "runuser -u \(account.name) -- "
+        outcome.start =
+            hasUnit
+            ? "systemctl enable patina && systemctl restart patina"
+            : "\(become)\(Self.shellWord(Environment.executable)) agent --config \(Self.shellWord(configurationFile))"
+        return outcome
+    }
+
+    private static func isEmpty(_ folder: String) -> Bool { (try? Files.list(folder))?.allSatisfy { $0 == "lost+found" } == true }
+
+    private static func absolute(_ path: String) -> String {
+        let whole = path.hasPrefix("/") ? path : "\(Environment.workingDirectory)/\(path)"
+        return "/" + whole.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
+    }
+
+    private static func shellWord(_ path: String) -> String {
+        path.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) } ? path : "'\(path.replacing("'", with: "'\\''"))'"
+    }
+}

@@ -1,0 +1,78 @@
+import PatinaProtocol
+import PatinaTOML
+
+/// The part of a configuration file that makes a host a member: its addresses and its certificates.
+struct MemberConfiguration {
+    let bind: Address
+    /// Where others reach the host.
+    let address: Address
+    let bootstrap: [String]
+    /// Of the certificates.
+    let folder: String
+
+    var authority: String { "\(folder)/\(Certificates.authorityCertificateFile)" }
+    var member: AgentConfiguration.KeyPair {
+        .init(certificate: "\(folder)/\(Certificates.serverCertificateFile)", key: "\(folder)/\(Certificates.serverKeyFile)")
+    }
+
+    /// Keys of `[gossip]` that an agent which is alone may have, and a member has otherwise.
+    private static let replacedKeys: Set<Substring> = ["bind_addr", "addr", "bootstrap", "plaintext"]
+
+    private var gossipLines: [String] {
+        ["bind_addr = \(TOMLText.quote(bind.description))"]
+            + (address == bind ? [] : ["external_addr = \(TOMLText.quote(address.description))"])
+            + ["bootstrap = [\(bootstrap.map { TOMLText.quote($0) }.joined(separator: ", "))]"]
+    }
+
+    private var tlsTable: String {
+        """
+        # Only hosts with a certificate of this authority get in.
+        [gossip.tls]
+        cert_file = \(TOMLText.quote(member.certificate))
+        key_file = \(TOMLText.quote(member.key))
+        ca_file = \(TOMLText.quote(authority))
+
+        """
+    }
+
+    /// A whole file.
+    func text(database: String, schema: String, api: Address, adminSocket: String) -> String {
+        """
+        # `patina config sample` prints every key, and `patina config check` says what is wrong here.
+
+        [db]
+        path = \(TOMLText.quote(database))
+        # Files whose names end in .sql, with CREATE TABLE and CREATE INDEX: the same on every host. `patina reload` reads them again.
+        schema_paths = [\(TOMLText.quote(schema))]
+
+        [api]
+        bind_addr = \(TOMLText.quote(api.description))
+
+        [admin]
+        uds_path = \(TOMLText.quote(adminSocket))
+
+        [gossip]
+        \(gossipLines.joined(separator: "\n"))
+
+        \(tlsTable)
+        """
+    }
+
+    /// The file of an agent that was alone, with all that it says of other things. Nil when its `[gossip]` is not written as a table.
+    func text(changing former: String) -> String? {
+        var lines: [String] = []
+        var (isInGossip, hasGossip) = (false, false)
+        for line in former.split(separator: "\n", omittingEmptySubsequences: false) {
+            let code = line.prefix { $0 != "#" }.filter { !$0.isWhitespace }
+            if code.hasPrefix("[") { isInGossip = code == "[gossip]" }
+            if isInGossip, Self.replacedKeys.contains(code.prefix { $0 != "=" }) { continue }
+            lines.append(String(line))
+            if code == "[gossip]" {
+                lines += gossipLines
+                hasGossip = true
+            }
+        }
+        while lines.last == "" { lines.removeLast() }
+        return hasGossip ? (lines + ["", tlsTable]).joined(separator: "\n") : nil
+    }
+}

@@ -1,0 +1,43 @@
+import PatinaIO
+
+/// The unit by which systemd runs the agent of a host.
+enum ServiceUnit {
+    /// Where one is written for a host that has no package.
+    static let path = "/etc/systemd/system/patina.service"
+
+    /// Whether this host was started by systemd (sd_booted(3)).
+    static var isUsed: Bool { Files.isDirectory("/run/systemd/system") }
+
+    static var exists: Bool {
+        ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"].contains { Files.exists("\($0)/systemd/system/patina.service") }
+    }
+
+    static func text(program: String, configuration: String, user: String) -> String {
+        """
+        # Written by `patina init`. Remove it when you install the package, which has a unit of its own.
+        [Unit]
+        Description=Patina agent
+        Wants=network-online.target
+        After=network-online.target
+
+        [Service]
+        Type=notify
+        User=\(user)
+        ExecStart=\(word(program)) agent --config \(word(configuration))
+        ExecReload=\(word(program)) reload --config \(word(configuration))
+        Restart=on-failure
+        RestartSec=2
+        NoNewPrivileges=true
+        ProtectSystem=true
+
+        [Install]
+        WantedBy=multi-user.target
+
+        """
+    }
+
+    /// A path as one word of a command line (systemd.syntax(7)).
+    private static func word(_ path: String) -> String {
+        "\"" + path.map { $0 == "%" ? "%%" : "\"\\".contains($0) ? "\\\($0)" : "\($0)" }.joined() + "\""
+    }
+}

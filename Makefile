@@ -82,6 +82,11 @@ test-clients: release ## Check the client libraries, with agents that their test
 measure: release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)
 
+.PHONY: test-callers
+test-callers: release ## Play Coolify, Uncloud and others that install and call `corrosion`, on three hosts each; needs root (ONLY=uncloud; ARCHIVE=file)
+	@scripts/install-dependencies.sh iproute2 openssl socat sqlite3-tools
+	python3 scripts/callers/run.py --patina $(RELEASE) $(if $(ARCHIVE),--archive "$(ARCHIVE)") $(OPTIONS) $(ONLY)
+
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (up to 8 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 

@@ -61,6 +61,7 @@ import services  # noqa: E402
 import shutdown  # noqa: E402
 import simulation  # noqa: E402
 import sql_functions  # noqa: E402
+import stand_ins  # noqa: E402
 import subscriptions  # noqa: E402
 import templates  # noqa: E402
 import visitors  # noqa: E402
@@ -73,7 +74,7 @@ MODULES = [
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql,
     pauses, compressing,
-    first_steps,
+    first_steps, stand_ins,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

@@ -53,13 +53,11 @@ struct TLSServerGenerate: ParsableCommand {
     @Argument(help: ArgumentHelp("The IP address of the agent.", valueName: "ip"))
     var address: String
 
-    @Argument(help: ArgumentHelp("Further IP addresses and DNS names that the certificate is for.", valueName: "name"))
-    var others: [String] = []
-
+    @OptionGroup(isInUsage: false) var further: FurtherNames
     @OptionGroup var authority: AuthorityOptions
     @OptionGroup var files: CertificateFileOptions
 
-    private var hosts: [String] { [address] + others }
+    private var hosts: [String] { [address] + further.names }
 
     func validate() throws {
         // One word alone is more likely a mistake than the only name of a server.
@@ -78,6 +76,11 @@ struct TLSServerGenerate: ParsableCommand {
             "Wrote server certificate to \(certificate)", "Wrote server key to \(key)",
             otherwise: "wrote \(certificate) and \(key) for \(hosts.joined(separator: ", "))")
     }
+}
+
+struct FurtherNames: ParsableArguments {
+    @Argument(help: ArgumentHelp("Behind it, any further IP addresses and DNS names that the certificate is for.", valueName: "name"))
+    var names: [String] = []
 }
 
 struct TLSClient: ParsableCommand {
@@ -156,18 +159,23 @@ struct AuthorityOptions: ParsableArguments {
     private static func usually(_ file: String) -> String { Dialect.current == .patina ? " (default: \(file))" : "" }
 }
 
-/// Where a certificate and its key go.
-struct CertificateFileOptions: ParsableArguments {
-    @Option(
-        help: ArgumentHelp("The folder to write into, in place of the working directory; made when it is missing.", valueName: "folder"))
+struct FolderOption: ParsableArguments {
+    @Option(help: ArgumentHelp("The folder to write into, in place of the working one; made when it is missing.", valueName: "folder"))
     var out: String?
-
-    @Flag(help: "Replace files that exist. Without it they are left alone, and the command fails.")
-    var force = false
 
     func validate() throws {
         if out == "" { throw ValidationError("--out is empty: name a folder, or leave it out for the working directory.") }
     }
+}
+
+/// Where a certificate and its key go.
+struct CertificateFileOptions: ParsableArguments {
+    @OptionGroup(isInUsage: false) var place: FolderOption
+
+    @Flag(help: "Replace files that exist. Without it they are left alone, and the command fails.")
+    var force = false
+
+    var out: String? { place.out }
 
     /// Makes both under these names, and returns their paths.
     func generate(

@@ -9,10 +9,17 @@ DEBUG := .build/debug/patina
 RELEASE := .build/release/patina
 # What `swift test` runs. That would wait for a build that is under way.
 TESTS := .build/debug/patinaPackageTests.xctest --testing-library swift-testing
+# With colours in a terminal and none in a file, these would be two builds, each of which replaces the other.
+PLAIN := --no-color-diagnostics
+# The same bytes in whatever folder they are built. It would show in the debug information, in the names of the compiler's cached C modules,
+# and in the hash by which the compiler tells an object that is up to date.
+ANYWHERE := -Xswiftc -file-prefix-map -Xswiftc "$(CURDIR)=." \
+	-Xswiftc -Xfrontend -Xswiftc -no-clang-module-breadcrumbs -Xswiftc -Xfrontend -Xswiftc -disable-incremental-llvm-codegen
 # With Swift's own libraries inside, it starts faster (results/testbed.md) and runs on hosts that have no Swift.
-BUILD_RELEASE := build -c release --static-swift-stdlib --product patina
+OPTIMISED := -c release --static-swift-stdlib $(PLAIN) $(ANYWHERE)
+BUILD_RELEASE := build $(OPTIMISED) --product patina
 # Of the same modules, which are built once for both.
-BUILD_BUDGET := build -c release --static-swift-stdlib --product budget
+BUILD_BUDGET := build $(OPTIMISED) --product budget
 # Tests that wait for sockets, threads and processes. Beside whole simulations, which keep every core busy for minutes, they would wait in vain.
 WAITING := ^(IO|Logging|Runtime|Web|HTTP|Client|Templates|Services|Consul|Agent|Live)Tests\.
 # A test that hangs ends the run, and Swift says where each thread stands. The limits are twice what a slow machine takes, or more.
@@ -21,11 +28,14 @@ WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foregro
 TEST_CLIENTS = failed=; for test in clients/*/test.sh; do PATINA="$(abspath $(RELEASE))" "$$test" || failed=yes; done; [ -z "$$failed" ]
 # Has a folder of its own, because `make test` does not need it.
 SCHEMATHESIS := .venv/schemathesis-4.32.5
+# Likewise; it makes the wheel.
+HATCHLING := .venv/hatchling-1.33.0
+PACKAGE = PYTHONPATH="$(abspath $(HATCHLING))" DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/run.py
 # Comes with the toolchain. The library has no `main`, because the fuzzer has one.
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-.PHONY: help deps build release demo test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
+.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
 
 help: ## List every target
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -33,17 +43,31 @@ help: ## List every target
 deps: ## Install missing Debian packages and the Python environment of the tests (nothing missing: no network)
 	@scripts/install-dependencies.sh
 
-build: deps ## Build everything for debugging
-	$(SWIFT) build
+deps-build:
+	@scripts/install-dependencies.sh --for build
 
-release: deps ## Build the optimised executable, .build/release/patina
+deps-packages:
+	@scripts/install-dependencies.sh --for packages
+
+build: deps ## Build everything for debugging
+	$(SWIFT) build $(PLAIN)
+
+release: deps-build ## Build the optimised executable, .build/release/patina
 	$(SWIFT) $(BUILD_RELEASE)
 
 demo: release ## Run one scenario simulated, then three live agents, and print both side by side
 	$(RELEASE) dev demo
 
+packages: release deps-packages $(HATCHLING) ## Write Debian packages, an archive, an image and the client libraries to dist (ONLY="debian image")
+	@$(PACKAGE) $(ONLY)
+
+test-packages: packages ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
+	@scripts/install-dependencies.sh --for packages mmdebstrap iproute2 lintian
+	@$(PACKAGE) --out .build-packages/again >/dev/null
+	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
+
 test: deps lint ## Run everything that must hold: lint, unit tests, end-to-end tests
-	$(SWIFT) build --build-tests
+	$(SWIFT) build $(PLAIN) --build-tests
 # Much of the release build keeps one core busy, and tests that wait none: they go side by side. Those that wait come first, and have
 # precedence; the others share the cores with the compiler, which would be left with one of them for minutes if it came last.
 	@nice -n 19 bash -c '$(SWIFT) $(BUILD_RELEASE) && $(SWIFT) $(BUILD_BUDGET)' >.build/release.log 2>&1 & release=$$!; \
@@ -63,23 +87,23 @@ format: ## Format all Swift files in place
 	$(SWIFT) format --in-place --recursive --parallel $(FORMATTED)
 
 unit: deps ## Run the unit tests alone
-	$(SWIFT) build --build-tests
-	$(SWIFT) test --skip-build --skip '$(WAITING)'
-	$(SWIFT) test --skip-build --no-parallel --filter '$(WAITING)'
+	$(SWIFT) build $(PLAIN) --build-tests
+	$(SWIFT) test $(PLAIN) --skip-build --skip '$(WAITING)'
+	$(SWIFT) test $(PLAIN) --skip-build --no-parallel --filter '$(WAITING)'
 
-e2e: release ## Run the end-to-end tests alone (ONLY=name picks some; see scripts/e2e/run.py --list)
+e2e: deps release ## Run the end-to-end tests alone (ONLY=name picks some; see scripts/e2e/run.py --list)
 	$(SWIFT) $(BUILD_BUDGET)
-	$(SWIFT) build --product patina
+	$(SWIFT) build $(PLAIN) --product patina
 	python3 scripts/e2e/run.py --patina $(RELEASE) --debug-patina $(DEBUG) $(ONLY)
 
 budget: deps ## Compare what rows, events and requests cost with Tests/Budget/figures.json (OPTIONS=--write makes that the budget)
 	$(SWIFT) $(BUILD_BUDGET)
 	python3 scripts/budget/run.py $(OPTIONS)
 
-test-clients: release ## Check the client libraries, with agents that their tests start
+test-clients: deps release ## Check the client libraries, with agents that their tests start
 	@$(TEST_CLIENTS)
 
-measure: release ## Print the figures of results/agent.md, and some others, as measured on this machine
+measure: deps release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)
 
 .PHONY: test-callers
@@ -90,13 +114,13 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (up to 8 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
-test-subscriptions: release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")
+test-subscriptions: deps release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")
 	python3 scripts/soak/subscriptions.py --patina $(RELEASE) $(OPTIONS)
 
-soak: release ## Five agents under writes while machines, files and paths misbehave: no acknowledged row is lost (MINUTES=30)
+soak: deps release ## Five agents under writes while machines, files and paths misbehave: no acknowledged row is lost (MINUTES=30)
 	python3 scripts/soak/cluster.py --patina $(RELEASE) --minutes $(or $(MINUTES),30) $(OPTIONS)
 
-soak-small: release $(SCHEMATHESIS) ## One agent with 192 MiB, 1,024 descriptors and a read-only root outlives drawn requests, hungry queries and slow clients (MINUTES=60)
+soak-small: deps release $(SCHEMATHESIS) ## One agent with 192 MiB, 1,024 descriptors and a read-only root outlives drawn requests, hungry queries and slow clients (MINUTES=60)
 	PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/soak/small.py --patina $(RELEASE) --minutes $(or $(MINUTES),60) $(OPTIONS)
 
 test-upgrade: release ## Run clusters of this build and an earlier one in every mixture (PREVIOUS=commit)
@@ -108,9 +132,9 @@ test-api: deps ## Compare the public declarations with an earlier build's, and b
 	@python3 scripts/api/run.py --previous "$(PREVIOUS)" $(OPTIONS)
 
 test-random: deps ## Run 100,000 random schemas and workloads beside plain SQLite (CASES="5000 1": how many, from which), 50,000 random queries that are followed (QUERIES), and 10,000 power losses
-	$(SWIFT) run -c release random-cases $(or $(CASES),100000)
-	$(SWIFT) run -c release random-queries $(or $(QUERIES),50000)
-	CRASH_POINTS=5000 $(SWIFT) test --filter 'SimTests\.CrashPointTests'
+	$(SWIFT) run $(OPTIMISED) random-cases $(or $(CASES),100000)
+	$(SWIFT) run $(OPTIMISED) random-queries $(or $(QUERIES),50000)
+	CRASH_POINTS=5000 $(SWIFT) test $(PLAIN) --filter 'SimTests\.CrashPointTests'
 
 test-debian13: ## Run the tests of QUIC and a scenario on real agents with the libraries of Debian 13
 	@scripts/install-dependencies.sh mmdebstrap
@@ -121,13 +145,13 @@ test-debian-unstable: deps ## Run the store's tests with the SQLite of Debian un
 	@scripts/test-sqlite.sh unstable
 
 bench-store: deps ## Measure the store beside plain SQLite, one JSON object a line (OPTIONS="--only write8 --rounds 3"; --instructions)
-	@$(SWIFT) build -c release --package-path Benchmarks --product StoreBenchmark >&2
+	@$(SWIFT) build $(PLAIN) -c release --package-path Benchmarks --product StoreBenchmark >&2
 	@Benchmarks/.build/release/StoreBenchmark $(OPTIONS)
 
 bench-subscriptions: release ## Measure how soon subscribers hear of a write, and what they cost (OPTIONS="--seconds 5")
 	python3 scripts/measure/subscriptions.py --patina $(RELEASE) $(OPTIONS)
 
-bench-http: release ## Measure the HTTP API beside nginx (OPTIONS="--seconds 10 --rounds 5")
+bench-http: deps release ## Measure the HTTP API beside nginx (OPTIONS="--seconds 10 --rounds 5")
 	@scripts/install-dependencies.sh wrk nghttp2-client
 	@python3 scripts/measure/beside_nginx.py --patina $(RELEASE) $(OPTIONS)
 
@@ -135,29 +159,31 @@ bench-services: release ## Measure how fast services are found, over DNS and HTT
 	@scripts/install-dependencies.sh dnsperf wrk
 	@python3 scripts/measure/discovery.py --patina $(RELEASE) $(OPTIONS)
 
-bench-templates: release ## Measure what templates cost, and how soon a file and an nginx follow a write (OPTIONS="--moves 100")
+bench-templates: deps release ## Measure what templates cost, and how soon a file and an nginx follow a write (OPTIONS="--moves 100")
 	@python3 scripts/measure/templates.py --patina $(RELEASE) $(OPTIONS)
 
 fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever reads them: 10 million for all decoders together (RUNS=1000 ONLY="peers http")
-	PATINA_FUZZ=1 $(SWIFT) build -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \
+	PATINA_FUZZ=1 $(SWIFT) build $(PLAIN) -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \
 		-Xswiftc -Xfrontend -Xswiftc -sanitize=fuzzer -Xlinker $(LIBFUZZER) -Xlinker -lstdc++
 	python3 scripts/fuzz/decoders.py --program .build/fuzz/release/fuzz --runs $(or $(RUNS),1250000) $(ONLY)
 
 fuzz-dns: deps ## Answer a million mutated DNS packets
-	DNS_FUZZ_PACKETS=1000000 $(SWIFT) test --filter 'DNSTests\..*fuzz'
+	DNS_FUZZ_PACKETS=1000000 $(SWIFT) test $(PLAIN) --filter 'DNSTests\..*fuzz'
 
 fuzz-http: deps ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
-	WEB_FUZZ_CONNECTIONS=235000 $(SWIFT) test --filter 'WebTests\.FuzzTests'
+	WEB_FUZZ_CONNECTIONS=235000 $(SWIFT) test $(PLAIN) --filter 'WebTests\.FuzzTests'
 
-fuzz-openapi: release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
+fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
 	@PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/fuzz/openapi.py --patina $(RELEASE) $(OPTIONS)
 
 $(SCHEMATHESIS): | deps
+$(HATCHLING): | deps-packages
+$(SCHEMATHESIS) $(HATCHLING):
 	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
 fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits
-	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test --filter 'RhaiTests\.ScriptFuzzTests'
+	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test $(PLAIN) --filter 'RhaiTests\.ScriptFuzzTests'
 
 clean: ## Delete what was built, and the Python environment
-	rm -rf .build .build-previous Benchmarks/.build .venv runs
+	rm -rf .build .build-previous .build-packages Benchmarks/.build .venv dist runs
 	git worktree prune

@@ -1,23 +1,53 @@
 #!/usr/bin/env bash
 # Installs what Patina is built and tested with, as far as it is missing: Debian packages (with sudo where not root) and
 # the Python environment .venv of the tests. Uses no network, and asks for no password, when nothing is missing.
-# With --list it only prints the names of the Debian packages; other arguments are further packages.
+#
+#   scripts/install-dependencies.sh [--for build|packages|tests] [--list | PACKAGE...]
+#
+# Without --for it is for the tests. With --list it only prints the names of the Debian packages; other arguments are further packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+fail() {
+    printf 'make deps: %s\n' "$1" >&2
+    exit 1
+}
+
+purpose=tests
+if [ "${1:-}" = --for ]; then
+    purpose=${2:-}
+    shift $(($# > 1 ? 2 : 1))
+fi
+
 packages=(
     libsqlite3-dev                                              # the store
-    sqlite3                                                     # a program that is not ours, in the store's tests
     libngtcp2-dev libngtcp2-crypto-gnutls-dev libgnutls28-dev   # QUIC
     libnghttp2-dev                                              # HTTP/2
     libzstd-dev                                                 # compression
-    pkg-config git ca-certificates                              # what the Swift package manager calls
-    curl python3 python3-venv                                   # the end-to-end tests
-    chromium                                                    # looks at report pages in the end-to-end tests
-    bind9-dnsutils haproxy unbound                              # look for services in the end-to-end tests
-    valgrind                                                    # counts what rows, events and requests cost
-    nginx-light                                                 # is configured by templates in the end-to-end tests
 )
+case $purpose in
+build) ;;
+packages)
+    packages+=(
+        dpkg-dev xz-utils                                       # what packages depend on; Debian's sources
+        gcc autoconf automake libtool pkg-config                # GnuTLS from its source
+        umoci ca-certificates                                   # the image
+        git python3 python3-venv                                # the time of the last commit; the scripts
+    )
+    ;;
+tests)
+    packages+=(
+        sqlite3                                                 # a program that is not ours, in the store's tests
+        pkg-config git ca-certificates                          # what the Swift package manager calls
+        curl python3 python3-venv                               # the end-to-end tests
+        chromium                                                # looks at report pages in the end-to-end tests
+        bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
+        valgrind                                                # counts what rows, events and requests cost
+        nginx-light                                             # is configured by templates in the end-to-end tests
+    )
+    ;;
+*) fail "--for takes build, packages or tests, not '$purpose'" ;;
+esac
 
 if [ "${1:-}" = --list ]; then
     printf '%s\n' "${packages[@]}"
@@ -25,11 +55,6 @@ if [ "${1:-}" = --list ]; then
 fi
 
 packages+=("$@")
-
-fail() {
-    printf 'make deps: %s\n' "$1" >&2
-    exit 1
-}
 
 if ! command -v swift >/dev/null; then
     fail 'the Swift toolchain is missing. Install Swift 6.2 or later from swift.org and put it on the PATH.'
@@ -54,6 +79,8 @@ if command -v dpkg-query >/dev/null; then
 else
     printf 'make deps: this is no Debian; make sure that the equivalents of these are installed: %s\n' "${packages[*]}" >&2
 fi
+
+[ "$purpose" != build ] || exit 0
 
 # The environment is made again when the list of its packages has changed, or when it was made by another Python.
 if ! cmp -s scripts/requirements.txt .venv/installed.txt || ! .venv/bin/python3 -c '' 2>/dev/null; then

@@ -21,6 +21,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: shard
+          # One of your own, with patina and a shell to count the shard: that of `make packages` has no shell.
           image: patina:latest
           command: ["/bin/sh", "-c"]
           args:

@@ -1,0 +1,51 @@
+"""What is to be seen of the packages without a host."""
+
+import gzip
+import pathlib
+import re
+import sys
+
+from harness import check, check_equal, run
+from system import ROOT
+
+
+def same_bytes(dist: pathlib.Path, again: pathlib.Path) -> None:
+    """made a second time, every file has the same bytes"""
+    run(["sha256sum", "--check", "--quiet", "checksums.txt"], cwd=dist)
+    check_equal((again / "checksums.txt").read_text(), (dist / "checksums.txt").read_text(), "the checksums of the second time")
+
+
+def lintian(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """lintian has no error and no warning"""
+    run(["lintian", "--allow-root", "--fail-on", "error,warning", *sorted(dist.glob("*.deb"))], cwd=work, timeout=1200)
+
+
+def manual(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """every command that the shell completes has a page in the manual, with all of its options"""
+    run(["dpkg-deb", "--extract", min(dist.glob("patina_*.deb")), work])
+    commands: list[list[str]] = [[]]
+
+    def completed(words: list[str]) -> list[str]:
+        return re.findall(r"(?m)^(\S+)\t", run([work / "usr/bin/patina", "---complete", *words]).stdout)
+
+    for command in commands:
+        page = work / f"usr/share/man/man1/{'-'.join(['patina', *command])}.1.gz"
+        check(page.exists(), f"there is no {page.name}")
+        text = gzip.decompress(page.read_bytes()).decode().replace("\\-", "-")
+        check_equal([option for option in completed([*command, "--"]) if option not in text], [], f"options that {page.name} lacks")
+        commands += [[*command, word] for word in completed([*command, ""]) if not word.startswith("-")]
+    check(["sim", "run"] in commands, f"the commands were not found: {commands}")
+
+
+def clients(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """pip installs the wheel, and the archive for npm has all that its module imports"""
+    run([sys.executable, "-m", "venv", work / "python"], timeout=300)
+    run([work / "python/bin/pip", "install", *dist.glob("patina_client-*.whl")], timeout=300)
+    run([work / "python/bin/python", "-c", "from patina_client import AsyncClient, Client"], cwd=work)
+
+    folder = work / "node_modules/@patina/client"
+    folder.mkdir(parents=True)
+    run(["tar", "-xzf", *dist.glob("patina-client-*.tgz"), "-C", folder, "--strip-components=1"])
+    (work / "package.json").write_text('{"type": "module", "dependencies": {"@patina/client": "*"}}')
+    (work / "use.ts").write_text('import { Client } from "@patina/client";\nconsole.log(typeof Client.prototype.query);\n')
+    check_equal(run([ROOT / ".venv/bin/deno", "run", "--check", "use.ts"], cwd=work, timeout=300).stdout, "function\n", "what it exports")

@@ -1,0 +1,9 @@
+"""scripts/upgrade/run.py under a name of its own: it builds earlier commits, and has writers that know what must be there in the end."""
+
+import importlib.util
+import pathlib
+
+_specification = importlib.util.spec_from_file_location("upgrade", pathlib.Path(__file__).parents[1] / "upgrade/run.py")
+assert _specification and _specification.loader
+upgrade = importlib.util.module_from_spec(_specification)
+_specification.loader.exec_module(upgrade)

@@ -1,0 +1,72 @@
+"""What the packages take from the machine that makes them: its programs, its Debian, its archive."""
+
+import functools
+import pathlib
+import platform
+import subprocess
+from typing import NamedTuple
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+Word = str | pathlib.Path
+
+
+class PackagingError(Exception):
+    """Says what is missing, or what failed."""
+
+
+def output(*words: Word, cwd: pathlib.Path | None = None, environment: dict[str, str] | None = None) -> str:
+    """Runs a program and gives what it printed. What it says besides is shown only when it fails."""
+    try:
+        done = subprocess.run(words, cwd=cwd, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace")
+    except FileNotFoundError:
+        raise PackagingError(f"there is no program {words[0]}") from None
+    if done.returncode:
+        raise PackagingError(f"`{' '.join(map(str, words)):.300}` exited {done.returncode}\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
+    return done.stdout
+
+
+@functools.cache
+def architecture() -> str:
+    """As Debian and OCI call it: amd64, arm64."""
+    return output("dpkg", "--print-architecture").strip()
+
+
+def debian_release() -> int:
+    """The number of this machine's Debian."""
+    facts = platform.freedesktop_os_release()
+    if facts["ID"] != "debian" or facts.get("VERSION_ID") not in ("12", "13"):
+        raise PackagingError(f"packages are made on Debian 12 or 13; this is {facts['PRETTY_NAME']}")
+    return int(facts["VERSION_ID"])
+
+
+class Source(NamedTuple):
+    """A source package of Debian."""
+
+    name: str
+    version: str
+
+
+def source_of(package: str) -> Source:
+    """What an installed package was made from."""
+    return Source(*output("dpkg-query", "--show", "--showformat=${source:Package} ${source:Version}\n", package).split()[:2])
+
+
+def archives() -> list[tuple[str, str]]:
+    """Address and suite of each archive of Debian that apt uses here."""
+    lines = output("apt-get", "indextargets", "--format", "$(ORIGIN)\t$(REPO_URI)\t$(RELEASE)", "Created-By: Packages").splitlines()
+    found = sorted({(address, suite) for origin, address, suite in (line.split("\t") for line in lines) if origin == "Debian"})
+    if not found:
+        raise PackagingError("apt knows no archive of Debian on this machine: apt-get update")
+    return found
+
+
+def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Path) -> None:
+    """Fetches source packages, `NAME` or `NAME=VERSION`. apt checks their signatures, and keeps its lists in `lists`, not the machine's."""
+    (lists / "partial").mkdir(parents=True, exist_ok=True)
+    folder.mkdir(parents=True, exist_ok=True)
+    sources = lists.with_suffix(".list")
+    keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
+    sources.write_text("".join(f"deb-src [signed-by={keyring}] {address} {suite} main\n" for address, suite in archives()))
+    options = [f"-oDir::Etc::SourceList={sources}", "-oDir::Etc::SourceParts=-", f"-oDir::State::Lists={lists}", f"-oDir::Cache={lists}"]
+    output("apt-get", *options, "--error-on=any", "update")
+    output("apt-get", *options, "source", "--download-only", "--only-source", *wanted, cwd=folder)

@@ -185,5 +185,5 @@ fuzz-scripts: deps ## Run a million mutated scripts and templates within small l
 	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test $(PLAIN) --filter 'RhaiTests\.ScriptFuzzTests'
 
 clean: ## Delete what was built, and the Python environment
-	rm -rf .build .build-previous .build-packages Benchmarks/.build .venv dist runs
+	rm -rf .build .build-previous Benchmarks/.build .venv dist runs
 	git worktree prune

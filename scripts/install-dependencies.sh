@@ -24,13 +24,14 @@ packages=(
     libngtcp2-dev libngtcp2-crypto-gnutls-dev libgnutls28-dev   # QUIC
     libnghttp2-dev                                              # HTTP/2
     libzstd-dev                                                 # compression
+    pkg-config                                                  # finds them; were it installed later, all would be compiled again
 )
 case $purpose in
 build) ;;
 packages)
     packages+=(
         dpkg-dev xz-utils                                       # what packages depend on; Debian's sources
-        gcc autoconf automake libtool pkg-config                # GnuTLS from its source
+        gcc autoconf automake libtool                           # GnuTLS from its source
         umoci ca-certificates                                   # the image
         git python3 python3-venv                                # the time of the last commit; the scripts
     )
@@ -38,7 +39,7 @@ packages)
 tests)
     packages+=(
         sqlite3                                                 # a program that is not ours, in the store's tests
-        pkg-config git ca-certificates                          # what the Swift package manager calls
+        git ca-certificates                                     # what the Swift package manager calls
         curl python3 python3-venv                               # the end-to-end tests
         chromium                                                # looks at report pages in the end-to-end tests
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests

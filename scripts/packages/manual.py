@@ -11,6 +11,13 @@ from system import PackagingError, output
 ENVIRONMENT = {"COLUMNS": "100000"}
 HEADING = re.compile(r"[A-Z][A-Z -]*:")
 ROW = re.compile(r"  (\S.*?)(?: {2,}(.*))?")
+# Which file that is may depend on the machine that the help is asked at.
+USUAL_CONFIGURATION = re.compile(r" \(default: /etc/\w+/config\.toml\)")
+FILES = {
+    "/etc/patina/config.toml": "The configuration of patina.service. `patina --help` names the file that is read without --config.",
+    "/etc/patina/schema": "Its tables, in files whose names end in .sql.",
+    "/var/lib/patina": "Its database.",
+}
 
 
 class Help(NamedTuple):
@@ -45,7 +52,7 @@ def parse(text: str) -> Help:
 
 def pages(executable: pathlib.Path, version: str, date: str, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
     """Name and text of the page of the command at `path`, and of all below it."""
-    told = parse(output(executable, *path, "--help", environment=ENVIRONMENT))
+    told = parse(USUAL_CONFIGURATION.sub("", output(executable, *path, "--help", environment=ENVIRONMENT)))
     name = "-".join(("patina", *path))
     lines = [
         f'.TH "{name.upper()}" 1 {date} "Patina {version}" "Patina Manual"', ".nh", ".ad l",
@@ -53,7 +60,7 @@ def pages(executable: pathlib.Path, version: str, date: str, path: tuple[str, ..
     ]
     for paragraph in told.paragraphs:
         lines += [".PP", "\n.br\n".join(map(_text, paragraph.splitlines()))]
-    for heading, rows in told.sections.items():
+    for heading, rows in (told.sections | ({} if path else {"FILES": list(FILES.items())})).items():
         lines.append(f'.SH "{heading}"')
         for word, meaning in rows:
             page = f"{name}-{word}(1)" if heading == "SUBCOMMANDS" else word

@@ -63,6 +63,7 @@ FROM_HAND_TO_PACKAGE = f"""
 systemctl disable --now patina
 rm /etc/systemd/system/patina.service /usr/local/bin/patina
 {INSTALL} -o Dpkg::Options::=--force-confold /srv/patina.deb
+journalctl --unit patina | grep "error.*server_key.pem"
 chgrp patina /etc/patina/server_key.pem && chmod g+r /etc/patina/server_key.pem
 systemctl restart patina
 """
@@ -87,6 +88,7 @@ def one_host(debian: Debian, work: pathlib.Path) -> None:
         host.shell(f"{INSTALL} /srv/patina.deb")
         _check_running(host)
         check_equal(host.unit("UnitFileState"), "enabled", "the unit")
+        host.shell(f"{PATINA} cluster members")
         check_equal(host.shell("systemd-analyze verify --man=no patina.service 2>&1"), "", "what systemd finds in the unit")
         check_equal(host.shell("dpkg --verify patina"), "", "files that differ from their checksums")
 

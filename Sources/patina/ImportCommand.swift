@@ -34,13 +34,13 @@ struct ImportCorrosion: ParsableCommand {
     @Flag(help: "Say what would happen, and change nothing.")
     var dryRun = false
 
-    @OptionGroup var output: JSONOption
+    @OptionGroup var format: FormatOptions
 
     func run() throws {
         let lacksConfiguration = global.configurationPath == AgentConfiguration.defaultFile && access(global.configurationPath, F_OK) != 0
         let configured = lacksConfiguration && (dryRun || global.dbPath != nil) ? nil : try global.configuration().database
         let database = configured?.path ?? global.dbPath
-        let isTold = !dryRun && !output.json
+        let isTold = !dryRun && !format.isChosen
         let survey: CorrosionSurvey
         do {
             let settings = TakeOverSettings(
@@ -60,7 +60,7 @@ struct ImportCorrosion: ParsableCommand {
             throw Failure("\(error)")
         }
         let kept = database.flatMap { CorrosionImport.isInPlace(path, $0) ? CorrosionImport.keptPath(of: $0) : nil }
-        if output.json { output.print(members(of: survey, database, kept)) } else { show(survey, database, kept) }
+        format.print(report: members(of: survey, database, kept)) { show(survey, database, kept) }
         Output.flush()
     }
 

@@ -68,13 +68,10 @@ import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
-    recorded_commands, command_tools,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
-    pauses, compressing, administration, recorded_admin, migrating, newer_sql,
-    pauses, compressing,
-    first_steps, stand_ins,
+    pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

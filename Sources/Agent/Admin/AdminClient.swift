@@ -38,39 +38,52 @@ public struct AdminClient: Sendable {
     public func send(
         _ command: AdminCommand, log: @escaping @Sendable (_ level: String, _ message: String) -> Void = { _, _ in }
     ) async throws(Failure) -> [JSONValue] {
+        var documents: [JSONValue] = []
+        for frame in try await frames(of: command, log: log) {
+            switch frame {
+            case .json(let document): documents.append(document)
+            case .failure(let message): throw .refused(message)
+            case .success, .log: continue
+            }
+        }
+        return documents
+    }
+
+    /// Sends one command and returns all frames of its answer in their order, the last one included: unlike `send`, also the documents
+    /// that come before a failure.
+    ///
+    /// - Throws: `unreachable` and `broken`.
+    package func frames(
+        of command: AdminCommand, log: @escaping @Sendable (_ level: String, _ message: String) -> Void = { _, _ in }
+    ) async throws(Failure) -> [AdminResponse] {
         do {
             if let dialect {
-                let documents = try await converse { [timeout] connection -> [JSONValue]? in
-                    do {
-                        _ = try Self.exchange(.speak(dialect), over: connection, within: timeout) { _, _ in }
-                    } catch Failure.refused {
-                        return nil
-                    }
-                    return try Self.exchange(command, over: connection, within: timeout, log: log)
+                let frames = try await converse { connection -> [AdminResponse]? in
+                    guard try exchange(.speak(dialect), over: connection, log: { _, _ in }).last == .success else { return nil }
+                    return try exchange(command, over: connection, log: log)
                 }
-                if let documents { return documents }
+                if let frames { return frames }
             }
             // On a new connection: Corrosion closes one on which it was asked what it does not know.
-            return try await converse { [timeout] in try Self.exchange(command, over: $0, within: timeout, log: log) }
-        } catch let failure as Failure {
-            throw failure
+            return try await converse { try exchange(command, over: $0, log: log) }
         } catch {
-            throw .broken("\(error)")
+            throw error as? Failure ?? .broken("\(error)")
         }
     }
 
-    private static func exchange(
-        _ command: AdminCommand, over connection: AdminConnection, within timeout: Duration, log: (String, String) -> Void
-    ) throws -> [JSONValue] {
+    private func exchange(_ command: AdminCommand, over connection: AdminConnection, log: (String, String) -> Void) throws
+        -> [AdminResponse]
+    {
         let deadline = Instant.now + timeout
         try connection.ask(command)
-        var documents: [JSONValue] = []
-        while let frame = try connection.receive(until: deadline) {
-            switch try AdminResponse(json: frame) {
-            case .success: return documents
-            case .failure(let message): throw Failure.refused(message)
-            case .json(let document): documents.append(document)
+        var frames: [AdminResponse] = []
+        while let bytes = try connection.receive(until: deadline) {
+            let frame = try AdminResponse(json: bytes)
+            frames.append(frame)
+            switch frame {
+            case .success, .failure: return frames
             case .log(let level, let message): log(level, message)
+            case .json: continue
             }
         }
         throw Failure.broken("the connection was closed before the answer was complete")

@@ -9,8 +9,6 @@ struct CorrosionConversion {
 
     /// What the copy keeps of pages.
     private static let cacheKiB = 32 << 10
-    /// The row of `__patina_meta` with what `cluster set-id` has set.
-    private static let clusterKey = "cluster"
 
     /// Leaves one file without a log, which has never been opened as far as it knows.
     func run() throws(StoreError) {
@@ -83,7 +81,7 @@ struct CorrosionConversion {
         let head = versions.complete[store.ownSite].max ?? 0
         try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(store.ownSite, head))
         try Bookkeeping.writeMembers(connection, books.members, over: nil)
-        if let cluster = books.clusterID { try Bookkeeping.writeMeta(connection, Self.clusterKey, Int64(cluster)) }
+        if let cluster = books.clusterID { try Bookkeeping.writeMeta(connection, ClusterChoice.key, Int64(cluster)) }
         let hasBuffered = try layout.has("__corro_buffered_changes") && books.partialVersions > 0
         let kept = BufferedImport.tables.map(quotedText).joined(separator: ", ")
         try connection.dropAll(where: "(\(CorrosionTables.condition)) AND tbl_name NOT IN (\(kept))")

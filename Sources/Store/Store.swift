@@ -78,6 +78,7 @@ public final class Store {
     private var isShared: Bool
     private(set) var isClosed = false
     var lacked = LackedNames()
+    var copies = StoreCopies()
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
 
@@ -199,6 +200,7 @@ public final class Store {
         if files.isWatching { lookAfterFile() }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
+        copies = StoreCopies()
         moveLogAtEnd()
         if failure == nil { numbers.release(heard: ledger.head(of: actor)) }
         numbers.reservation?.close()
@@ -244,6 +246,7 @@ public final class Store {
             case .apply(let chunks, let empties):
                 return try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
             case .read(let request):
+                if let task = request.copy { return .copied(try carryOut(task)) }
                 if case .repair(let table, let present, let row)? = request.audit {
                     return .audited(try repair(table, present: present, row))
                 }

@@ -131,6 +131,8 @@ public struct AgentConfiguration: Sendable {
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false
         package var compression = CompressionSettings()
+        /// As `SyncConfiguration.copyBytes`.
+        package var copyBytes = SyncConfiguration().copyBytes
 
         public init(bind: Address, security: Security) {
             self.bind = bind

@@ -227,6 +227,12 @@ public enum Settings {
         ) { (reader, key, new) throws(ConfigurationError) in
             if let isDisabled = try reader.boolean(key) { new.gossip.disableSegmentationOffload = isDisabled }
         },
+        Setting(
+            "gossip.copy_above_mb", ours: true, "8",
+            "who has fetched so much to catch up, and lacks as much again, may be given a [copy](copies.md). `0`: neither take nor give one"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let size = try reader.integer(key, in: 0...1_048_576) { new.gossip.copyBytes = Int(size) << 20 }
+        },
     ]
 
     /// Read together: `AgentConfiguration.templates`.

@@ -40,6 +40,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU
     runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload
     runtime.compression = configuration.gossip.compression
+    runtime.sync.copyBytes = configuration.gossip.copyBytes
     runtime.advertised = configuration.gossip.external
     runtime.bootstrap = configuration.gossip.bootstrap
     runtime.cluster = configuration.gossip.cluster

@@ -142,9 +142,9 @@ extension ReadRequest {
         self.audit = audit
     }
 
-    /// The one task that writes.
+    /// The one task of an audit that writes, and those of taking a copy.
     package var needsWriter: Bool {
-        if case .repair? = audit { true } else { false }
+        if case .repair? = audit { true } else { copy?.isOfTaker ?? false }
     }
 }
 

@@ -206,7 +206,9 @@ extension SyncConfiguration {
             \.auditInterval,
         ]
     }
-    fileprivate static var integers: [WritableKeyPath<Self, Int>] { [\.jitterPercent, \.resumeBelowChunks, \.stateFrameBytes] }
+    fileprivate static var integers: [WritableKeyPath<Self, Int>] {
+        [\.jitterPercent, \.resumeBelowChunks, \.stateFrameBytes, \.copyBytes]
+    }
 }
 
 extension Limits {

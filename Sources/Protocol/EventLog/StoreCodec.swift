@@ -28,8 +28,9 @@ extension ByteWriter {
             write(OperationTag.read.rawValue)
             writeWants(request.wants)
             writeInteger(request.byteLimit)
-            write(UInt8(request.audit == nil ? 0 : 1))
+            write(UInt8(request.audit != nil ? 1 : request.copy != nil ? 2 : 0))
             if let audit = request.audit { write(audit) }
+            if let copy = request.copy { write(copyTask: copy) }
         case .saveMembers(let members):
             write(OperationTag.saveMembers.rawValue)
             writeList(members) { $0.write($1) }
@@ -82,7 +83,11 @@ extension ByteReader {
         case .apply: return .apply(chunks: try readChunks(), empties: try readEmpties())
         case .read:
             var request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
-            if try readByte() != 0 { request.audit = try readAuditTask() }
+            switch try readByte() {
+            case 0: break
+            case 2: request = ReadRequest(copy: try readCopyTask())
+            default: request.audit = try readAuditTask()
+            }
             return .read(request)
         case .saveMembers: return .saveMembers(try readMembers())
         }

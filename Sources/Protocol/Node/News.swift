@@ -13,6 +13,8 @@ package enum News: Hashable, Sendable {
     case absenceChanged
     /// The store has to do this, and to try again until it has.
     indirect case part(Parting)
+    /// A copy of the database is taken or given, or is not.
+    indirect case copy(CopyNews)
 }
 
 /// What the node has said last, so that it says nothing twice.

@@ -43,13 +43,21 @@ extension Node {
         case (.audit(let serial), .failed(let reason)):
             effects.append(.notify(.storeFailed(reason: reason)))
             toSync(.audited(result, serial: serial), now)
+        case (.copy(let purpose), .read):
+            let answer = result.copy ?? .refused("the store knows nothing of copies")
+            // No `versionApplied`: there may be millions, and none was merged.
+            if case .installed(let changes) = answer { note(changes, now: now) }
+            toSync(.copyAnswered(answer, purpose), now)
+        case (.copy(let purpose), .failed(let reason)):
+            effects.append(.notify(.storeFailed(reason: reason)))
+            toSync(.copyAnswered(.refused(reason), purpose), now)
         case (.saveMembers(let members), .savedMembers):
             memberList.saved(members)
         case (.saveMembers, .failed(let reason)):
             memberList.failed()
             effects.append(.notify(.storeFailed(reason: reason)))
         case (.apply, .read), (.apply, .savedMembers), (.read, .applied), (.read, .savedMembers), (.saveMembers, .applied),
-            (.saveMembers, .read), (.audit, .applied), (.audit, .savedMembers):
+            (.saveMembers, .read), (.audit, .applied), (.audit, .savedMembers), (.copy, .applied), (.copy, .savedMembers):
             preconditionFailure("the store answered token \(token.number) with the result of another kind of operation")
         }
     }

@@ -287,6 +287,8 @@ public struct Node: ~Copyable {
             case .reset(let id): effects.append(.resetSession(id))
             case .audit(let task, let serial):
                 effects.append(.store(.read(ReadRequest(audit: task)), operations.give(.audit(serial))))
+            case .copy(let task, let purpose): effects.append(.store(.read(ReadRequest(copy: task)), operations.give(.copy(purpose))))
+            case .copyNews(let news): effects.append(news: .copy(news))
             case .read(let request, let id): effects.append(.store(.read(request), operations.give(.read(id))))
             case .arrived(let chunk):
                 // A session brings what broadcast has brought meanwhile, too.

@@ -31,7 +31,7 @@ extension Node {
     public var isLevel: Bool {
         let others = membership.members.count - 1
         return others > 0 && sync.levelPeers.count >= min(others, Sync.levelPeersWanted) && !sync.keepsBack && !intake.hasGroups
-            && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
+            && !sync.taker.excludesVersions && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
     }
 
     /// What tells missing versions from numbers that were never given out.

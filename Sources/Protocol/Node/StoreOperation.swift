@@ -25,10 +25,20 @@ public struct ReadRequest: Hashable, Sendable {
         get { if case .task(let task)? = apart { task } else { nil } }
         set { apart = newValue.map { .task($0) } }
     }
+    /// In place of versions: a step of giving or taking a copy of the database.
+    package var copy: CopyTask? { if case .copy(let task)? = apart { task } else { nil } }
     /// In memory of its own: every effect, and all that waits for its time in a simulation, has room for the largest operation.
     private var apart: Apart?
 
-    private indirect enum Apart: Hashable, Sendable { case task(AuditTask) }
+    private indirect enum Apart: Hashable, Sendable {
+        case task(AuditTask)
+        case copy(CopyTask)
+    }
+
+    package init(copy: CopyTask) {
+        self.init(wants: [], byteLimit: 0)
+        apart = .copy(copy)
+    }
 
     public init(wants: [Want], byteLimit: Int) {
         self.wants = wants

@@ -5,6 +5,7 @@ struct StoreOperations: Sendable {
         case read(SessionID)
         /// For the audit, which numbers its questions.
         case audit(UInt64)
+        indirect case copy(CopyPurpose)
         case saveMembers([MemberRecord])
     }
 

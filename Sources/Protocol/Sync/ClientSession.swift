@@ -11,6 +11,8 @@ struct ClientSession: Sendable {
         case requesting([ReadRequest.Want], SyncNeeds)
         /// The store has to catch up before the next request.
         case holding(SyncNeeds)
+        /// A copy of the database is asked for, or comes, in place of these versions (`CopyTaker`).
+        case copying(SyncNeeds)
         /// It has brought everything, and the two sides compare rows.
         case auditing
         /// We finished our side and wait for the server to finish its own.
@@ -47,19 +49,21 @@ struct ClientSession: Sendable {
     var hasVoted = false
     /// How often news was asked for.
     var newsRounds = 0
+    /// Pieces of a copy that the store has not written yet.
+    var unwrittenPieces = 0
 
     /// What is on its way to us.
     var asked: [ReadRequest.Want] {
         switch state {
         case .requesting(let asked, _): asked
-        case .greeting, .comparing, .learning, .holding, .auditing, .finishing: []
+        case .greeting, .comparing, .learning, .holding, .copying, .auditing, .finishing: []
         }
     }
 
     /// True while the session fetches what was found to be missing.
     var isFetching: Bool {
         switch state {
-        case .comparing, .learning, .requesting, .holding: true
+        case .comparing, .learning, .requesting, .holding, .copying: true
         case .greeting, .auditing, .finishing: false
         }
     }
@@ -67,7 +71,7 @@ struct ClientSession: Sendable {
     /// True while the session could still bring something.
     var isActive: Bool {
         switch state {
-        case .greeting, .comparing, .learning, .requesting, .holding, .auditing: true
+        case .greeting, .comparing, .learning, .requesting, .holding, .copying, .auditing: true
         case .finishing: false
         }
     }
@@ -86,6 +90,9 @@ struct ServedSession: Sendable {
         case reading(overflow: [ReadRequest.Want])
         /// The store reads rows for an audit.
         case examining
+        /// The client has asked for a copy, and the store has not said yet whether that is worth it.
+        indirect case estimating(CopyFrame.Ask)
+        indirect case giving(CopyTransfer)
     }
 
     let id: SessionID
@@ -98,8 +105,8 @@ struct ServedSession: Sendable {
 
     mutating func changed(_ actor: ActorID) {
         switch state {
-        case .opened, .comparing: break
-        case .idle, .reading, .examining:
+        case .opened, .comparing, .giving: break
+        case .idle, .reading, .examining, .estimating:
             let index = untold.partitioningIndex { $0 >= actor }
             if index == untold.count || untold[index] != actor { untold.insert(actor, at: index) }
         }

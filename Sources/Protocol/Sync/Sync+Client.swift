@@ -66,13 +66,13 @@ extension Sync {
                 release(into: &outputs)
                 catchUp.overflow()
             }
+        case (.copying, .copy(let frame)): try takerReceived(frame, at: index, now: now, into: &outputs)
         case (.auditing, .rows(let answer)): auditAnswered(answer)
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .rows), (.comparing, _),
-            (_, .sample),
-            (_, .sketch):
+            (_, .sample), (_, .sketch), (_, .copy), (.copying, _):
             throw MalformedInput("a frame that is out of place")
         }
     }
@@ -148,6 +148,7 @@ extension Sync {
         let (refused, lacking) = (refused.resting(at: now), lacking.resting(at: now))
         for index in own.indices {
             guard case .holding(var needs) = own[index].state, own[index].notBefore <= now else { continue }
+            if copies, turnToCopy(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
             let isOverdue = now - own[index].openedAt >= configuration.sessionLimit
             let limit = chaos.point(.requestSmall) ? 1 : limits.syncRequestRanges
             let refused = own[index].isAskedAgain ? [refused, lacking] : [refused]
@@ -170,7 +171,7 @@ extension Sync {
             own[index].answeredBytes = 0
             own[index].state = .requesting(wants, needs)
             var writer = ByteWriter()
-            SyncFrame.request(ReadRequest(wants: wants, byteLimit: limits.syncRequestBytes)).write(to: &writer)
+            SyncFrame.request(ReadRequest(wants: wants, byteLimit: requestBytes)).write(to: &writer)
             write(writer, to: own[index].id, into: &outputs)
         }
         releaseIfWhole(now: now, into: &outputs)

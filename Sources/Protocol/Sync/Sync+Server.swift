@@ -50,10 +50,12 @@ extension Sync {
             let byteLimit = chaos.point(.answerCut) ? 1 : min(max(request.byteLimit, 1), limits.syncRequestBytes)
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
-        case (.reading, .request), (.examining, .request):
+        case (_, .copy(let frame)): try giverReceived(frame, at: index, now: now, into: &outputs)
+        case (.reading, .request), (.examining, .request), (.estimating, .request), (.giving, .request):
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
-            (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch):
+            (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
+            (.estimating, .greeting), (.giving, .greeting):
             throw MalformedInput("a frame that is out of place")
         }
     }

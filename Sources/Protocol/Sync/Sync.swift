@@ -40,6 +40,8 @@ public struct Sync: ~Copyable {
         case read(StoreResult, for: SessionID)
         /// Our store answered `Output.audit`.
         case audited(StoreResult, serial: UInt64)
+        /// Our store answered `Output.copy`.
+        indirect case copyAnswered(CopyResult, CopyPurpose)
         /// Compare all rows with those of peers, now.
         case auditWanted
         case deadlinePassed(Timer)
@@ -52,6 +54,8 @@ public struct Sync: ~Copyable {
         case reset(SessionID)
         case read(ReadRequest, for: SessionID)
         indirect case audit(AuditTask, serial: UInt64)
+        indirect case copy(CopyTask, CopyPurpose)
+        indirect case copyNews(CopyNews)
         /// For the queue before the store.
         case arrived(Chunk)
         /// The same, for one transaction.
@@ -73,6 +77,12 @@ public struct Sync: ~Copyable {
     let envelope: Envelope
     let configuration: SyncConfiguration
     let limits: Limits
+    /// This node gives and takes copies of the database.
+    let copies: Bool
+    /// As `MemberTraits.region`, where it does.
+    let region: UInt64
+    var taker = CopyTaker()
+    var giver = CopyGiver()
     var random: Random
     var chaos: Chaos
     var book: DigestBook
@@ -117,6 +127,8 @@ public struct Sync: ~Copyable {
         envelope = Envelope(cluster: configuration.cluster, kind: .sync)
         self.configuration = configuration.sync.sane
         limits = configuration.limits
+        copies = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.copies)
+        region = copies ? MemberTraits(configuration.attributes).region : 0
         self.random = random
         chaos = Chaos(configuration.chaos, random: random)
         book = DigestBook(own: fingerprint)
@@ -159,6 +171,8 @@ public struct Sync: ~Copyable {
             read(result, for: id, now: now, ledger: context.ledger, into: &outputs)
         case .audited(let result, let serial):
             audited(result, serial: serial, now: now, context: context, into: &outputs)
+        case .copyAnswered(let result, let purpose):
+            copyAnswered(result, purpose, now: now, into: &outputs)
         case .auditWanted:
             audit.hurry(now: now)
             plan(at: now, into: &outputs)
@@ -179,6 +193,7 @@ public struct Sync: ~Copyable {
         precondition(book.differences.count <= DigestBook.differencesLimit, "remembered differences are within their bound")
         catchUp.checkInvariants()
         audit.checkInvariants()
+        if let id = taker.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a copy comes by a session") }
         for (index, session) in own.enumerated() {
             for other in own[(index + 1)...] {
                 precondition(session.asked.restricting(other.asked).isEmpty, "no version is asked from two servers at once")
@@ -238,7 +253,11 @@ public struct Sync: ~Copyable {
         round.next = nil
         book.prune(members: context.members)
         restUntil.removeAll { $0.until <= now }
-        if own.count < limits.ownSessions, now >= earliestRound, !chaos.point(.roundSkipped),
+        if copies {
+            tendTaking(now: now, into: &outputs)
+            tendGiving(now: now, into: &outputs)
+        }
+        if own.count < limits.ownSessions, now >= earliestRound, !taker.excludesVersions, !chaos.point(.roundSkipped),
             let server = chooseServer(now: now, members: context.members)
         {
             // A session that asked and changed nothing is repeated after ever longer pauses, or a peer with something that our
@@ -252,7 +271,7 @@ public struct Sync: ~Copyable {
             open(server, now: now, context: context, into: &outputs)
         }
         let isDifferent = !book.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
-        let pause = isDifferent ? round.pause : configuration.maximumInterval
+        let pause = isDifferent || taker.sought != nil ? round.pause : configuration.maximumInterval
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
 
@@ -262,6 +281,7 @@ public struct Sync: ~Copyable {
         func isAvailable(_ peer: ActorID) -> Bool {
             peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
         }
+        if let giver = taker.sought, isAvailable(giver), let member = members.member(giver) { return member }
         let ripe = book.differences.filter { $0.since + configuration.settleTime <= now && isAvailable($0.actor) }
         // Whoever was heard from lately is there: of the others most may be gone, when many are.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
@@ -358,6 +378,7 @@ public struct Sync: ~Copyable {
         outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
         catchUp.forsake(session.id)
         audit.end(session.id)
+        if copies { takerLost(session, isThrough: rest == .zero, now: now, into: &outputs) }
         if session.hasAsked { round.hasAsked = true }
         let rest = max(rest, session.isCostly ? configuration.maximumInterval : .zero)
         if rest > .zero { self.rest(session.server.actor, until: now + rest) }

@@ -12,6 +12,7 @@ enum SyncFrame {
         case rows = 9
         case sample = 10
         case sketch = 11
+        case copy = 12
     }
 
     /// Client: who asks, and the digest of what it knows.
@@ -38,6 +39,8 @@ enum SyncFrame {
     case sample(BucketSample, actors: Int)
     /// Client: what it knows, in as many cells as the sample made it think necessary.
     case sketch(Sketch)
+    /// Either side: about a copy of the database.
+    case copy(CopyFrame)
 
     struct Greeting: Hashable, Sendable {
         var actor: ActorID
@@ -113,6 +116,7 @@ enum SyncFrame {
             let actors = try reader.readCount(limit: Int(Int32.max), of: "actors of a ledger")
             return .sample(try BucketSample(fineFrom: &reader), actors: actors)
         case .sketch: return .sketch(try Sketch(from: &reader))
+        case .copy: return try CopyFrame.read(from: &reader).map { .copy($0) }
         case nil: return nil
         }
     }
@@ -166,6 +170,9 @@ enum SyncFrame {
         case .sketch(let sketch):
             body.write(Kind.sketch.rawValue)
             sketch.write(to: &body)
+        case .copy(let frame):
+            body.write(Kind.copy.rawValue)
+            frame.write(to: &body)
         }
         writer.writeBytes(body.bytes)
     }

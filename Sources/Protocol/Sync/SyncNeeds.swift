@@ -33,6 +33,16 @@ struct SyncNeeds: Sendable {
         }
     }
 
+    /// All that is left, as far as so many wants go.
+    func all(limit: Int) -> [ReadRequest.Want] {
+        var wants = putBack
+        for needs in actors where wants.count < limit {
+            wants += needs.versions.ranges.map { .versions(needs.actor, $0) }
+            wants += needs.pieces.map { .sequences(needs.actor, version: $0.version, $0.sequences) }
+        }
+        return Array(wants.prefix(limit))
+    }
+
     /// What of `wants` a server had to leave over is asked first next time.
     mutating func putBack(_ wants: [ReadRequest.Want]) { putBack = wants + putBack }
 

@@ -36,6 +36,7 @@ final class NodeDriver: @unchecked Sendable {
         let readers: ReaderPool
         let recorder: EventRecorder?
         let members: MemberWriter
+        let copies: CopyThread
     }
 
     private enum Input {
@@ -110,7 +111,7 @@ final class NodeDriver: @unchecked Sendable {
         running = Running(
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
-            members: MemberWriter(start.writer, loop: loop, logger: logger))
+            members: MemberWriter(start.writer, loop: loop, logger: logger), copies: CopyThread(start.readers.source))
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
@@ -127,6 +128,7 @@ final class NodeDriver: @unchecked Sendable {
     func stop() {
         loop.preconditionCurrent()
         running?.recorder?.end()
+        running?.copies.stop()
         running = nil
         watch = nil
         compression = nil
@@ -332,6 +334,7 @@ final class NodeDriver: @unchecked Sendable {
             let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, for: node, isWrite: false) }
             }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
+            if let task = request.copy { return running?.copies.perform(task) { answer(.copied($0)) } ?? () }
             running?.readers.read(request, completion: answer)
         }
     }
@@ -381,7 +384,7 @@ final class NodeDriver: @unchecked Sendable {
         case .absenceChanged: passOnAbsentVersions()
         case .part(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
         case .audited: if watch?.auditLog.isBehind == true { repeatAuditLater() }
-        case .caughtUp, .strangerHeard: break
+        case .caughtUp, .strangerHeard, .copy: break
         }
     }
 

@@ -403,7 +403,8 @@ extension RuntimeConfiguration {
         var configuration = NodeConfiguration(
             actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: [.pauses, .compression])
+        let features: MemberFeatures = [.pauses, .compression, sync.copyBytes > 0 ? .copies : []]
+        configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
         return configuration
     }
 }

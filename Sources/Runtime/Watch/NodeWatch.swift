@@ -109,6 +109,7 @@ struct NodeWatch {
             logger.error(
                 "another process has this node's identity: its machine or database was copied",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new identity"])
+        case .copy(let news): CopyLog.tell(news, logger)
         case .absenceChanged: break
         }
     }

@@ -73,6 +73,10 @@ extension Simulation {
         configuration.cluster = 1
         configuration.attributes = MemberAttributes(region: host.settings.machine.knowsRegion ? referee.region(of: host.index) : nil)
         if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
+        // A light node has nothing to copy, and an earlier build knows no copies.
+        if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
+            configuration.attributes = configuration.attributes.with(features: .copies)
+        }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
         host.wire = host.nextWire

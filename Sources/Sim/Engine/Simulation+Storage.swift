@@ -9,6 +9,7 @@ extension Simulation {
         let done: Instant
         switch operation {
         case .apply, .saveMembers: done = write(at: host)
+        case .read(let request) where request.copy?.isOfTaker == true: done = write(at: host)
         case .read: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         }
         heap.push(.storeFinishes(host: host.index, life: host.life, operation, token), at: done.nanoseconds)
@@ -137,7 +138,9 @@ extension Host {
 extension Process {
     /// Reads go beside the writer where there is a disk, on a connection that stays.
     fileprivate func perform(_ operation: StoreOperation, on store: Store) -> StoreResult {
-        guard case .read(let request) = operation, store.leavesCheckpoints, !request.needsWriter else { return store.perform(operation) }
+        guard case .read(let request) = operation, store.leavesCheckpoints, !request.needsWriter, request.copy == nil else {
+            return store.perform(operation)
+        }
         do throws(StoreError) {
             if reader == nil { reader = try store.makeReader() }
             return reader?.read(request) ?? store.perform(operation)

@@ -236,7 +236,15 @@ public final class Simulation {
         #endif
         let news = effects.news
         if effects.isEmpty { effects.drain { _ in } } else { perform(for: host) }
-        for case .part(let parting) in news { schedule(parting, at: host) }
+        for item in news { hear(item, at: host) }
+    }
+
+    private func hear(_ news: News, at host: Host) {
+        switch news {
+        case .part(let parting): schedule(parting, at: host)
+        case .copy(let news): referee.copied(news, at: host.index, now: clock.now)
+        case .caughtUp, .strangerHeard, .audited, .absenceChanged: break
+        }
     }
 
     /// Does what the node of `host` wants, in order. Whatever follows from it waits in the heap: nothing is handled in between.

@@ -5,12 +5,12 @@ import PatinaProtocol
 package enum ReportMetrics {
     package static let all: [MetricDefinition<RunMetrics>] =
         latencies + (NodeCounters.broadcastMetrics + NodeCounters.trafficMetrics + NodeCounters.syncMetrics).map { $0.of(\.nodes) }
-        + audit + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
+        + copies + audit + network + NodeCounters.limitMetrics.map { $0.of(\.nodes) } + workload
 
     package static let names = all.map(\.name)
 
     /// What the simulator alone counts: connections and queues are the kernel's and QUIC's in a live run.
-    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics).map(\.name)).union([
+    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies).map(\.name)).union([
         "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
         "network.sessions", "transactions.waiting", "tables.merged_while_paused",
     ])
@@ -59,6 +59,14 @@ package enum ReportMetrics {
                 Double($0.downDeclarations)
             }
         ]
+
+    private static let copies: [MetricDefinition<RunMetrics>] = [
+        MetricDefinition("copies.made", "copies of the database that a node began to make for others") { Double($0.copies.made) },
+        MetricDefinition("copies.installed", "copies that a node took in place of versions") { Double($0.copies.installed) },
+        MetricDefinition("copies.resumed", "times that a transfer went on where it had broken off") { Double($0.copies.resumed) },
+        MetricDefinition("copies.declined", "times that a node thought of a copy, and none was begun") { Double($0.copies.declined) },
+        MetricDefinition("copies.abandoned", "copies that were begun, and given up for versions") { Double($0.copies.abandoned) },
+    ]
 
     private static let audit: [MetricDefinition<RunMetrics>] = [
         MetricDefinition("audit.rows", "rows that a node compared with those of another one") { Double($0.auditedRows) },

@@ -31,6 +31,8 @@ package struct RunMetrics {
     package var openRows: UInt64 = 0
     /// Times that a node merged a version which had to wait for a pause.
     package var mergedWhilePaused: UInt64 = 0
+    /// Copies of the database.
+    package var copies = (made: 0, installed: 0, resumed: 0, declined: 0, abandoned: 0)
     /// What all nodes together have measured.
     package private(set) var nodes = NodeCounters()
     /// How often chaos struck, by point.

@@ -36,7 +36,7 @@ extension Scenario {
         if let real = topology.realStores { text.line("real_stores", real) }
         for rule in links { text.append(rule) }
         text.header("[node]")
-        for key in NodeKey.all { text.line(key.name, raw: key.text(node)) }
+        for key in NodeKey.all where key.isPrinted(of: node) { text.line(key.name, raw: key.text(node)) }
         for override in nodeOverrides {
             text.header("[[node.where]]")
             text.line("select", quoted: override.select.text)

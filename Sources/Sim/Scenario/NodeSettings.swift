@@ -42,6 +42,8 @@ public struct NodeSettings: Hashable, Sendable {
         public var clockDrift = 0
         /// Its configuration says in which region it is. Otherwise the node has to find that out.
         public var knowsRegion = true
+        /// It gives and takes copies of the database, as `sync.copy_above` asks.
+        package var copies = false
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
         /// How long a datagram or a message takes besides its link, at both ends together: encryption, system calls, waiting for a
@@ -95,6 +97,13 @@ struct NodeKey: Sendable {
 
     /// All keys, in the order of the canonical form.
     static let all: [NodeKey] = membership + broadcast + sync + limits + machine
+
+    private static let copyKey = "sync.copy_above"
+
+    /// The canonical form leaves out a key that came later unless it is set, so that scenarios keep their hashes.
+    func isPrinted(of settings: NodeSettings) -> Bool {
+        name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
+    }
 
     private static let membership: [NodeKey] = [
         duration("swim.period", \.membership.probePeriod),
@@ -162,6 +171,15 @@ struct NodeKey: Sendable {
             return true
         } text: {
             "\"\($0.sync.comparison)\""
+        },
+        NodeKey(name: copyKey, example: "a size like \"64KiB\", or \"off\"") { value, settings in
+            guard case .string(let text) = value, let bytes = text == "off" ? 0 : Quantity.bytes(text), bytes <= 1 << 40 else {
+                return false
+            }
+            (settings.sync.copyBytes, settings.machine.copies) = (bytes, bytes > 0)
+            return true
+        } text: {
+            $0.machine.copies ? "\"\(Quantity.print(bytes: $0.sync.copyBytes))\"" : "\"off\""
         },
     ]
 

@@ -59,7 +59,7 @@ public enum TemporaryFiles {
         return nil
     }
 
-    private static func open(in directory: String) -> CInt {
+    static func open(in directory: String) -> CInt {
         var name: UInt64 = 0
         guard getentropy(&name, 8) == 0 else { return -1 }
         let path = "\(directory)/patina-\(String(name, radix: 16))"

@@ -158,7 +158,7 @@ extension Value {
 
 extension Affinity {
     /// A type that SQLite gives this affinity.
-    fileprivate var typeName: String {
+    var typeName: String {
         switch self {
         case .integer: "INTEGER"
         case .text: "TEXT"

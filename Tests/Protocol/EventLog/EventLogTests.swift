@@ -49,7 +49,7 @@ import Testing
         #expect(Mirror(reflecting: EventLogSamples.header.configuration).children.count == 16)
         #expect(Mirror(reflecting: MembershipConfiguration()).children.count == 14 + 7 + 1)
         #expect(Mirror(reflecting: BroadcastConfiguration()).children.count == 2 + 4 + 4 + 1)
-        #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 3 + 2)
+        #expect(Mirror(reflecting: SyncConfiguration()).children.count == 8 + 4 + 2)
         #expect(Mirror(reflecting: Limits()).children.count == 22)
     }
 
@@ -102,6 +102,7 @@ import Testing
             header.configuration.limits.datagramBytes += 2 * index
             header.configuration.sync.retryAfter += .seconds(index)
             header.configuration.sync.stateFrameBytes += index
+            header.configuration.sync.copyBytes += index
             header.configuration.broadcast.cacheLifetime += .milliseconds(index)
             header.configuration.broadcast.messageBytes -= index
             header.configuration.membership.forgetLeftAfter += .nanoseconds(index)
@@ -340,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "98039f3e4e2e25994af6a16f14b7039a")
+        #expect("\(hasher.finish())" == "2108485b40e2597da301e46878c72bc3")
     }
 }
 

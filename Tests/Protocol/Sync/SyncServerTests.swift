@@ -182,7 +182,7 @@ import Testing
             let isInPlace =
                 switch frame {
                 case .greeting: !isGreeted
-                case .request: isGreeted
+                case .request, .copy(.ask): isGreeted
                 default: false
                 }
             let harness = isGreeted ? greeted() : SyncHarness(ledger: ledger())

@@ -57,6 +57,7 @@ enum EventWords {
     private static func of(_ operation: StoreOperation) -> String {
         switch operation {
         case .apply(let chunks, let empties): "apply \(of(chunks)), \(of(empties))"
+        case .read(let request) where request.copy != nil: "a step of a copy of the database"
         case .read(let request): "read \(of(request.wants)), at most \(request.byteLimit) bytes"
         case .saveMembers(let members): "save \(members.count) members"
         }

@@ -95,6 +95,29 @@ package final class Referee {
 
     // MARK: What nodes say
 
+    func copied(_ news: CopyNews, at node: Int, now: Instant) {
+        let text: String
+        switch news {
+        case .begun(let giver, let offset, _):
+            if offset > 0 { metrics.copies.resumed += 1 }
+            text = "takes a copy from \(giver), from byte \(offset) on"
+        case .installed(_, let bytes):
+            metrics.copies.installed += 1
+            text = "has installed a copy of \(bytes) bytes"
+        case .declined(let reason):
+            metrics.copies.declined += 1
+            text = "takes no copy: \(reason)"
+        case .abandoned(let reason):
+            metrics.copies.abandoned += 1
+            text = "gives up a copy: \(reason)"
+        case .making:
+            metrics.copies.made += 1
+            text = "makes a copy"
+        case .notMade(let reason): text = "cannot make a copy: \(reason)"
+        }
+        recorder?.note(node, .sync, text, at: now)
+    }
+
     package func noticed<Cluster: ClusterView>(_ notice: Notice, at node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
         recorder?.noticed(notice, node: node.index, at: max(now, .zero)) { actor in

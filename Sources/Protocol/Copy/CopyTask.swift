@@ -1,0 +1,113 @@
+extension MemberFeatures {
+    /// Gives and takes copies of the database. It is the engine that says so, because its store has to carry out a `CopyTask`.
+    package static let copies = MemberFeatures(rawValue: 1 << 5)
+}
+
+/// What giving or taking a copy asks of a store (`docs/copies.md`). A store keeps one copy that it has made, and one that it is given.
+///
+/// Whatever goes wrong short of a broken storage is answered with `CopyResult.refused`.
+package enum CopyTask: Hashable, Sendable {
+    /// Taker: could a copy be installed here? The answer is `facts`.
+    case assess
+    /// Taker: the next bytes of the copy, behind those before; a new copy begins at 0. The answer is `done`.
+    case write(offset: UInt64, [UInt8])
+    /// Taker: put the copy in place of the rows, keeping whatever it lacks, and drop it. The answer is `installed`.
+    case install
+    /// Taker: drop what has come. The answer is `done`.
+    case dropTaken
+    /// Giver: could a copy be made here, and how much of the database are these versions? The answer is `facts`.
+    case estimate([ReadRequest.Want])
+    /// Giver: make some more of the copy, or the beginning of a new one. The answer is `made`.
+    case make(isFirst: Bool)
+    /// Giver: bytes that were made. The answer is `piece`.
+    case read(offset: UInt64, count: Int)
+    /// Giver: drop what was made. The answer is `done`.
+    case dropMade
+
+    /// Tasks of a taker are for the writer, in their order. Those of a giver only read, and come one at a time.
+    package var isOfTaker: Bool {
+        switch self {
+        case .assess, .write, .install, .dropTaken: true
+        case .estimate, .make, .read, .dropMade: false
+        }
+    }
+}
+
+/// What a store says of its database, for the decision about a copy.
+package struct CopyFacts: Hashable, Sendable {
+    /// Of the replicated tables: a copy fits where it is equal.
+    package var shape: UInt64
+    /// Bytes that are free on its disk.
+    package var room: UInt64
+    package var databaseBytes: UInt64 = 0
+    /// What the versions that were asked about have written, and all versions of which something is left; in cells.
+    package var wantedCells: UInt64 = 0
+    package var allCells: UInt64 = 0
+
+    package init(shape: UInt64, room: UInt64) {
+        self.shape = shape
+        self.room = room
+    }
+
+    /// Whether a copy is cheaper than those versions. It moves every cell, at about half of what a cell costs in a version.
+    ///
+    /// - Parameter least: bytes of versions below which nothing is worth a copy.
+    func isWorthCopy(least: Int) -> Bool {
+        guard allCells > 0, wantedCells >= allCells - allCells / 2 else { return false }
+        let wantedBytes = allCells.dividingFullWidth(databaseBytes.multipliedFullWidth(by: min(wantedCells, allCells))).quotient
+        return wantedBytes >= UInt64(clamping: least)
+    }
+}
+
+/// What has come of a `CopyTask`.
+package enum CopyResult: Hashable, Sendable {
+    case done
+    case facts(CopyFacts)
+    /// So many bytes of the copy are there by now.
+    case made(bytes: UInt64, isWhole: Bool)
+    case piece([UInt8])
+    /// For the node's ledger.
+    case installed([LedgerChange])
+    /// Nothing has changed in the database, and why.
+    case refused(String)
+}
+
+/// What operators and simulations hear of copies.
+package enum CopyNews: Hashable, Sendable {
+    /// Bytes begin to come, from `offset` on: above 0 when a transfer is resumed.
+    case begun(giver: Address, offset: UInt64, databaseBytes: UInt64)
+    case installed(giver: Address, bytes: UInt64)
+    /// No copy was begun: versions come as always.
+    case declined(reason: String)
+    /// One that was begun is given up: the same.
+    case abandoned(reason: String)
+    /// This node begins to make one for others, or could not.
+    case making(databaseBytes: UInt64)
+    case notMade(reason: String)
+}
+
+/// Every bound of copies, by name.
+enum CopyLimits {
+    /// Bytes of a piece.
+    static let pieceBytes = (1 << 10)...(256 << 10)
+    /// Pieces that are on their way, or wait for the taker's disk.
+    static let window = 16
+    /// Ranges of lacking versions that a giver is told.
+    static let wants = 16_384
+    /// Nodes that a giver serves at a time; they share one copy.
+    static let takers = 2
+    /// A copy is given to further nodes for so long after it was begun. No other one is made meanwhile.
+    static let freshness = Duration.seconds(60)
+    /// A copy of which nothing was read for so long is dropped. Longer than a taker tries to resume.
+    static let keeping = Duration.seconds(90)
+    /// A transfer that has brought no piece for so long is given up.
+    static let stall = Duration.seconds(60)
+    /// Until a copy is thought of again: after a no or a transfer that failed, and after one that came and could not be installed.
+    static let pause = Duration.seconds(60)
+    static let longPause = Duration.seconds(3_600)
+    /// Nearer members that a taker tries before it asks the one that it is talking to.
+    static let detours = 3
+    /// Times the size of the giver's database that must be free: at the taker for the copy, the log and the rows.
+    static let takerRoom: UInt64 = 3
+    static let giverRoom: UInt64 = 2
+}

@@ -1,0 +1,154 @@
+import CSQLite
+import PatinaProtocol
+
+/// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
+package final class CopySource {
+    private let location: StoreLocation
+    private let busyMilliseconds: CInt
+    private var spool: CopySpool?
+    /// While the copy is not whole.
+    private var making: (maker: CopyMaker, reader: ReaderClocks)?
+
+    /// With connections of its own, beside the writer.
+    package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
+
+    init(_ location: StoreLocation, _ options: StoreOptions) {
+        self.location = location
+        busyMilliseconds = options.scale.busyMilliseconds
+    }
+
+    deinit { endMaking() }
+
+    /// It keeps no copy, so nothing is lost with it.
+    package var isIdle: Bool { spool == nil }
+
+    /// Never fails: whether the storage is broken is for the writer to find out.
+    package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
+
+    /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
+    func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
+        do throws(StoreError) {
+            switch task {
+            case .estimate(let wants):
+                return .facts(try inSnapshot(writer) { (clocks) throws(StoreError) in try facts(about: wants, clocks) })
+            case .make(let isFirst):
+                do throws(StoreError) { return try make(isFirst: isFirst, writer) } catch {
+                    drop()
+                    throw error
+                }
+            case .read(let offset, let count):
+                guard let spool else { throw .noCopy("no copy was made") }
+                return .piece(try spool.read(at: offset, count: count))
+            case .dropMade:
+                drop()
+                return .done
+            case .assess, .write, .install, .dropTaken: throw .noCopy("a task of the writer was given to a reader")
+            }
+        } catch {
+            return .refused(error.description)
+        }
+    }
+
+    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
+        if isFirst {
+            drop()
+            let spool = try CopySpool(beside: location)
+            self.spool = spool
+            if writer != nil {
+                try inSnapshot(writer) { (clocks) throws(StoreError) in
+                    let maker = try CopyMaker(clocks, into: spool)
+                    while try !maker.step() {}
+                }
+                return .made(bytes: spool.count, isWhole: true)
+            }
+            let (reader, clocks) = try beginReading()
+            do throws(StoreError) { making = (try CopyMaker(clocks, into: spool), reader) } catch {
+                Self.end(reader)
+                throw error
+            }
+        }
+        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no copy is being made") }
+        if isWhole { endMaking() }
+        return .made(bytes: spool.count, isWhole: isWhole)
+    }
+
+    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
+        try clocks.checkPlainForCopy()
+        let connection = clocks.connection
+        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: CopySpool.room(beside: location))
+        let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
+        facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
+        // By their ids, so that no version is looked at twice, whatever is asked.
+        var ids = IntervalSet()
+        for want in wants {
+            switch want {
+            case .sequences(_, _, let sequences): facts.wantedCells += min(sequences.count, Self.cellLimit)
+            case .versions(let actor, let versions):
+                guard let site = clocks.sites.ordinal(of: actor), versions.lowerBound <= Bookkeeping.lastVersion else { continue }
+                let last = min(versions.upperBound, Bookkeeping.lastVersion)
+                ids.insert(UInt64(Bookkeeping.versionID(site, versions.lowerBound))...UInt64(Bookkeeping.versionID(site, last)))
+            }
+        }
+        let sum = try connection.prepareUncached(
+            "SELECT coalesce(sum(min(last_sequence + 1, \(Self.cellLimit))), 0) FROM __patina_versions WHERE id BETWEEN ?1 AND ?2")
+        func cells(_ ids: ClosedRange<UInt64>) throws(StoreError) -> UInt64 {
+            try sum.bind(1, ids.lowerBound)
+            try sum.bind(2, ids.upperBound)
+            defer { sum.reset() }
+            return try sum.step() ? UInt64(clamping: sum.integer(0)) : 0
+        }
+        for range in ids.ranges { facts.wantedCells += try cells(range) }
+        facts.allCells = try cells(0...UInt64(Int64.max))
+        return facts
+    }
+
+    /// Cells that one version counts at most, so that no sum overflows.
+    private static let cellLimit: UInt64 = 1 << 30
+
+    // MARK: Snapshots
+
+    private func inSnapshot<Result>(
+        _ writer: ClockTables?, _ body: (ClockTables) throws(StoreError) -> Result
+    ) throws(StoreError) -> Result {
+        guard let writer else {
+            let (reader, clocks) = try beginReading()
+            defer { Self.end(reader) }
+            return try body(clocks)
+        }
+        try writer.connection.statement(.beginReading).run()
+        defer { writer.connection.rollBack() }
+        return try body(writer)
+    }
+
+    /// Nothing is mapped into memory: each page is read once.
+    private func beginReading() throws(StoreError) -> (ReaderClocks, ClockTables) {
+        let reader = ReaderClocks(try Connection(location, readOnly: true, userStatementLimit: 0))
+        do throws(StoreError) {
+            sqlite3_busy_timeout(reader.connection.handle, busyMilliseconds)
+            try reader.connection.statement(.beginReading).run()
+            let clocks = try reader.current()
+            try clocks.refresh(fromStart: true)
+            return (reader, clocks)
+        } catch {
+            Self.end(reader)
+            throw error
+        }
+    }
+
+    private static func end(_ reader: ReaderClocks) {
+        reader.connection.rollBack()
+        reader.close()
+        reader.connection.close()
+    }
+
+    private func endMaking() {
+        guard let reader = making?.reader else { return }
+        making = nil
+        Self.end(reader)
+    }
+
+    private func drop() {
+        endMaking()
+        spool = nil
+    }
+}

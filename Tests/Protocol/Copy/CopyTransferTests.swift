@@ -1,0 +1,168 @@
+// Goal: when a copy is taken, that it arrives whole, and that everything which goes wrong ends in versions.
+// Method: two sync machines that talk to each other; the test plays their stores.
+
+import Testing
+
+@testable import PatinaProtocol
+
+@Suite struct CopyTransferTests {
+    private let giver = Sample.address(1)
+    private var installed: CopyNews { .installed(giver: giver, bytes: 41_000) }
+
+    @Test("copy: a session that has brought the threshold turns to a copy, which comes whole and is installed")
+    func whole() {
+        let pair = CopyPair()
+        pair.talk()
+        #expect(pair.news == [.making(databaseBytes: 50_000), .begun(giver: giver, offset: 0, databaseBytes: 50_000), installed])
+        #expect(pair.chunks == 2)
+        #expect(pair.laterRequests == 0)
+        #expect(pair.notices == [])
+        #expect(pair.taker.sync.own.isEmpty && pair.giver.sync.served.isEmpty)
+        // Pieces went out before all was made.
+        #expect(pair.tasks.firstIndex(of: .read(offset: 0, count: 1_024)) ?? .max < pair.tasks.firstIndex(of: .make(isFirst: false)) ?? 0)
+        pair.pass(.seconds(30), atTaker: false)
+        #expect(pair.tasks.last == .install)
+        pair.pass(CopyLimits.keeping, atTaker: false)
+        #expect(pair.tasks.last == .dropMade)
+    }
+
+    @Test("copy: few bytes of versions, or a peer without the feature, and no word of it is said", arguments: [true, false])
+    func silence(isSmall: Bool) {
+        let pair = CopyPair(features: isSmall ? .copies : [])
+        if isSmall { pair.chunkBytes = 10 }
+        pair.talk()
+        #expect(pair.tasks == [] && pair.news == [])
+        #expect(pair.chunks > 100)
+    }
+
+    @Test("copy: a peer of which the features were not known at first is asked once they are")
+    func featuresLate() {
+        let pair = CopyPair(features: [])
+        pair.talk()
+        pair.taker.context.traits[0].features = .copies
+        pair.talk()
+        #expect(pair.news.last == installed)
+    }
+
+    @Test("copy: a giver that says no is asked for versions in the same session", arguments: 0..<6)
+    func declined(reason: Int) {
+        let pair = CopyPair(giverBytes: reason == 0 ? 0 : 4_096)
+        switch reason {
+        case 1: pair.facts.wantedCells = 49
+        case 2: pair.facts.shape = 6
+        case 3: pair.takerFacts.room = 149_999
+        case 4: pair.facts.room = 99_999
+        case 5: pair.interfere = { $0 == .assess ? .refused("a table is paused") : nil }
+        default: break
+        }
+        pair.talk()
+        let words = ["cannot make", "versions cheaper", "other tables", "too little room", "cannot make", "paused"][reason]
+        guard case .declined(let text)? = pair.news.first else { return #expect(pair.news == [.declined(reason: words)]) }
+        #expect(text.contains(words))
+        #expect(pair.news.count == 1)
+        #expect(pair.laterRequests > 100)
+    }
+
+    @Test("copy: a transfer that breaks goes on where it was, with the same copy")
+    func resumed() {
+        let pair = CopyPair()
+        pair.cutAt = 5_000
+        pair.talk()
+        let offset = UInt64(pair.written.count)
+        #expect((5_000..<41_000).contains(offset))
+        pair.talk()
+        #expect(pair.news.suffix(2) == [.begun(giver: giver, offset: offset, databaseBytes: 50_000), installed])
+        #expect(pair.tasks.count { $0 == .make(isFirst: true) } == 1)
+    }
+
+    @Test("copy: a giver that does not come back is given up, and what has come is dropped")
+    func stalled() {
+        let pair = CopyPair()
+        pair.cutAt = 5_000
+        pair.talk()
+        pair.pass(CopyLimits.stall, atTaker: true)
+        #expect(pair.news.last == .abandoned(reason: "nothing has come from \(giver) for 60 s"))
+        #expect(pair.tasks.last == .dropTaken)
+        #expect(pair.taker.sync.taker.sought == nil)
+    }
+
+    @Test("copy: a store that fails at any step leaves it to versions", arguments: 0..<4)
+    func failing(step: Int) {
+        let pair = CopyPair()
+        pair.interfere = { task in
+            switch (step, task) {
+            case (0, .write(2_048, _)), (1, .install), (2, .make(isFirst: false)), (3, .read(3_072, _)): .refused("the disk is full")
+            default: nil
+            }
+        }
+        pair.talk()
+        pair.talk()
+        #expect(!pair.news.contains(installed))
+        #expect(pair.news.count { if case .abandoned = $0 { true } else { false } } == 1)
+        #expect(pair.laterRequests > 100)
+        #expect(pair.notices == [])
+    }
+
+    @Test("copy: a nearer member is asked in place of the server")
+    func nearer() throws {
+        let pair = CopyPair(members: 4)
+        for (member, distance) in [(1, 4), (2, 3), (3, 0)] {
+            let place = try #require(pair.taker.context.members.place(of: Sample.actor(member)))
+            pair.taker.context.members[place].roundTripClass = UInt8(distance)
+        }
+        #expect(pair.talk() == giver)
+        #expect(pair.tasks == [])
+        #expect(pair.talk() == Sample.address(3))
+        #expect(pair.news.last == .installed(giver: Sample.address(3), bytes: 41_000))
+    }
+
+    @Test("copy: of many takers two share one copy, and the others are told to go elsewhere")
+    func crowd() throws {
+        let pair = CopyPair()
+        let harness = pair.giver
+        var answers: [CopyFrame] = []
+        for number in UInt64(0)..<3 {
+            let id = SessionID(.peer, number)
+            harness.handle(.sessionOpened(id, from: Sample.address(0)))
+            harness.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
+            harness.receive(id, .copy(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, wants: []))))
+            if number == 1 { harness.handle(.copyAnswered(.made(bytes: 100, isWhole: false), .make)) }
+            if number < 2 { harness.handle(.copyAnswered(.facts(pair.facts), .estimate(id))) }
+            for case .copy(let frame) in try harness.written(isFirst: false) { answers.append(frame) }
+        }
+        let name = try #require(harness.sync.giver.made?.name)
+        let offer = CopyFrame.offer(copy: name, offset: 0, databaseBytes: 50_000)
+        #expect(answers == [offer, offer, .decline(.busy)])
+    }
+
+    @Test("copy: a frame of a copy that nobody asked for ends the session", arguments: [CopyFrame.more, .piece([1], isLast: true)])
+    func outOfPlace(frame: CopyFrame) throws {
+        let pair = CopyPair()
+        let own = try #require(pair.taker.openSession(with: 1, digest: Fingerprint(high: 1, low: 1)))
+        pair.taker.receive(own, .copy(frame), isFirst: true)
+        #expect(pair.taker.resets == [own])
+        let served = SessionID(.peer, 0)
+        pair.giver.handle(.sessionOpened(served, from: Sample.address(0)))
+        pair.giver.receive(served, .copy(frame), isFirst: true)
+        #expect(pair.giver.resets == [served])
+    }
+
+    @Test("copy: tasks and results pass through an event log as they are")
+    func codec() throws {
+        let tasks: [CopyTask] = [
+            .assess, .write(offset: 7, [1, 2]), .install, .dropTaken, .estimate([.versions(Sample.actor(1), 1...9)]), .make(isFirst: true),
+            .read(offset: 300, count: 1_024), .dropMade,
+        ]
+        for task in tasks {
+            var writer = ByteWriter()
+            writer.write(StoreOperation.read(ReadRequest(copy: task)))
+            var reader = ByteReader(writer.bytes)
+            #expect(try reader.readStoreOperation() == .read(ReadRequest(copy: task)))
+        }
+        let results: [CopyResult] = [
+            .done, .facts(CopyPair().facts), .made(bytes: 9, isWhole: true), .piece([3]), .refused("no"),
+            .installed([.completed(Sample.actor(2), versions: 1...4)]),
+        ]
+        for result in results { #expect(StoreResult.copied(result).copy == result) }
+    }
+}

@@ -1,0 +1,257 @@
+// Goal: a copy brings what versions would, loses nothing of the taker, and one that is unfit or damaged changes nothing.
+// Method: the tasks that nodes give out, by hand; rows and clocks are compared with those of a store that merged versions.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaStore
+
+extension Store {
+    fileprivate func ask(_ task: CopyTask) -> CopyResult? { perform(.read(ReadRequest(copy: task))).copy }
+
+    fileprivate func makeCopy() throws -> [UInt8] {
+        guard case .made(let count, true)? = ask(.make(isFirst: true)), case .piece(let bytes)? = ask(.read(offset: 0, count: Int(count)))
+        else { throw StoreError.noCopy("\(String(describing: ask(.make(isFirst: true))))") }
+        return bytes
+    }
+
+    /// Nil when it is installed; else why not.
+    fileprivate func refusal(of copy: [UInt8]) -> String? {
+        _ = ask(.write(offset: 0, copy))
+        var told = ledger
+        switch ask(.install) {
+        case .installed(let changes):
+            for change in changes { told.apply(change) }
+            return told.fingerprint == ledger.fingerprint ? nil : "the node is told another ledger"
+        case .refused(let reason): return reason
+        case let other: return "failed: \(String(describing: other)), \(String(describing: failure))"
+        }
+    }
+
+    /// Gives it all versions of another store.
+    fileprivate func learn(from other: Store) throws {
+        let (chunks, empties, _) = try other.serve(other.ledger.actors.map { .versions($0, 1...other.ledger.head(of: $0)) })
+        take(chunks, empties)
+    }
+}
+
+@Suite struct TakenCopyTests {
+    private static let tables = [
+        "CREATE TABLE a (id INTEGER PRIMARY KEY NOT NULL, n INTEGER CHECK (n <> 13), t TEXT DEFAULT 'x');",
+        "CREATE TABLE b (name TEXT NOT NULL PRIMARY KEY, r REAL, d BLOB); CREATE INDEX b_r ON b (r);",
+        "CREATE TABLE c (x REAL NOT NULL, y TEXT NOT NULL, v, w AS (y || '!'), PRIMARY KEY (x, y)) WITHOUT ROWID;",
+    ]
+    private static let schema = tables.joined()
+
+    private static func numbers(_ last: Int) -> String {
+        "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < \(last))"
+    }
+
+    /// With versions of two actors: one of many rows, folded and unfolded clocks, tombstones, and one of which nothing is left.
+    private func giver(_ harness: StoreHarness, rows: Int = 1_500) throws -> Store {
+        let (giver, other) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
+        try other.run("\(Self.numbers(rows)) INSERT INTO b SELECT 'k' || i, i / 4.0, x'00' FROM s")
+        try other.run("INSERT INTO a VALUES (1, 1, 'one'), (2, -9223372036854775808, ''), (3, NULL, 'three')")
+        try other.run("INSERT INTO c (x, y, v) VALUES (0.5, 'p', 1), (1.5, 'q', x'ff')")
+        try giver.learn(from: other)
+        try giver.run("UPDATE a SET t = 'gone' WHERE id = 1", "DELETE FROM b WHERE name = 'k1'")
+        try giver.foldClocks()
+        try giver.run("UPDATE a SET t = 'lost' WHERE id = 1")
+        try giver.run("UPDATE a SET t = 'new' WHERE id = 1", "DELETE FROM c WHERE y = 'p'", "INSERT INTO b (name) VALUES ('k1')")
+        return giver
+    }
+
+    private func expectSame(_ store: Store, _ model: Store, sourceLocation: SourceLocation = #_sourceLocation) throws {
+        try store.expectSound(sourceLocation: sourceLocation)
+        #expect(store.ledger.fingerprint == model.ledger.fingerprint, sourceLocation: sourceLocation)
+        #expect(try store.clockedCells() == model.clockedCells(), sourceLocation: sourceLocation)
+    }
+
+    @Test("copy: a new node has the giver's rows and clocks, under its own numbers of tables and columns, and serves them on")
+    func newNode() throws {
+        let harness = StoreHarness("copy-new")
+        let giver = try giver(harness)
+        let taker = try harness.store(3, schema: Self.tables[2])
+        let first = "CREATE TABLE A (id INTEGER PRIMARY KEY NOT NULL, T TEXT DEFAULT 'x'"
+        for rest in [");", ", n INTEGER CHECK (n > 5));"] {
+            _ = try taker.applySchema([SchemaFile(path: "s", text: Self.tables[2] + Self.tables[1] + (first + rest).lowercased())])
+        }
+        #expect(taker.refusal(of: try giver.makeCopy()) == nil)
+        try expectSame(taker, giver)
+        #expect(try taker.text("SELECT w FROM c") == ["q!"])
+        let third = try harness.store(4, schema: Self.schema)
+        try third.learn(from: taker)
+        try expectSame(third, giver)
+    }
+
+    @Test("copy: what only the taker has stays: its writes, versions of others, parts of versions, and what is local")
+    func farBehind() throws {
+        let harness = StoreHarness("copy-behind")
+        let giver = try giver(harness, rows: 20)
+        let (taker, lonely) = (try harness.store(3, schema: Self.schema), try harness.store(4, schema: Self.schema, chunkBytes: 64))
+        try taker.run("INSERT INTO a VALUES (7, 7, 'known'), (8, 8, 'known')")
+        try taker.run("INSERT INTO a VALUES (9, 9, 'overwritten')")
+        try giver.learn(from: taker)
+        try giver.run("DELETE FROM a WHERE id = 9")
+        _ = try giver.applySchema([SchemaFile(path: "s", text: Self.schema)])
+        _ = giver.perform(.saveMembers([MemberRecord(actor: harness.actor(8), address: Address(ipv4: 1, port: 1), generation: 1)]))
+        let copy = try giver.makeCopy()
+
+        try taker.run("UPDATE a SET n = 70 WHERE id = 7", "DELETE FROM a WHERE id = 8", "INSERT INTO b (name, r) VALUES ('k2', 1e9)")
+        taker.take(try lonely.run("INSERT INTO c (x, y) VALUES (9.5, 'only here')").chunks)
+        let pieces = try lonely.run("INSERT INTO a VALUES (20, 1, hex(zeroblob(60))), (21, 1, hex(zeroblob(60)))").chunks
+        taker.take(Array(pieces.dropLast()))
+        let members = [MemberRecord(actor: harness.actor(9), address: Address(ipv4: 2, port: 2), generation: 3)]
+        _ = taker.perform(.saveMembers(members))
+        try taker.connection.execute("CREATE TABLE local AS SELECT 'mine' AS note")
+        let model = try harness.store(5, schema: Self.schema)
+        for store in [giver, taker, lonely] { try model.learn(from: store) }
+
+        #expect(taker.refusal(of: copy) == nil)
+        taker.take(Array(pieces.suffix(1)))
+        try expectSame(taker, model)
+        #expect(try taker.members() == members)
+        #expect(try taker.text("SELECT note FROM local") == ["mine"])
+        #expect(try taker.run("UPDATE a SET n = 71 WHERE id = 7").version == 4)
+        try taker.expectSound()
+    }
+
+    @Test("copy: a write of the taker is not lost to a twin's version of the same number", arguments: [false, true])
+    func twins(isOverwritten: Bool) throws {
+        let harness = StoreHarness("copy-twins-\(isOverwritten)")
+        let (giver, taker) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
+        let twin = try harness.store(3, schema: Self.schema, identity: taker.actor)
+        try taker.run("INSERT INTO a (id) VALUES (1)")
+        harness.clock.nanoseconds += 1_000_000_000
+        try twin.run("INSERT INTO a (id) VALUES (2)")
+        if isOverwritten { try twin.run("DELETE FROM a") }
+        try giver.learn(from: twin)
+        #expect(taker.refusal(of: try giver.makeCopy()) == (isOverwritten ? nil : "version 1 of this node is another one in the copy"))
+        #expect(try taker.text("SELECT id FROM a") == ["1"])
+        try taker.expectSound()
+    }
+
+    @Test("copy: what rows and clocks do not say keeps a database from giving and taking", arguments: 0..<3)
+    func unfit(reason: Int) throws {
+        let harness = StoreHarness("copy-unfit-\(reason)")
+        let store = try giver(harness, rows: 5)
+        let copy = try store.makeCopy()
+        switch reason {
+        case 0: _ = try store.pause("a", host: "here")
+        case 1:
+            _ = try store.applySchema([SchemaFile(path: "s", text: Self.schema.replacing(", d BLOB", with: ""))], allowDestructive: true)
+        default:
+            let other = try harness.store(3, schema: Self.schema.replacing("n INTEGER", with: "n BLOB"))
+            store.take(try other.run("INSERT INTO a (id, n) VALUES (50, '50')").chunks)
+        }
+        let words = ["paused", "dropped", "held"][reason]
+        for task in [CopyTask.assess, .estimate([]), .make(isFirst: true)] { #expect("\(store.ask(task) as Any)".contains(words)) }
+        #expect(store.refusal(of: copy)?.contains(words) == true)
+    }
+
+    @Test("copy: a taker with other columns, or with a column or trigger of another program, refuses it", arguments: 0..<3)
+    func otherTaker(reason: Int) throws {
+        let harness = StoreHarness("copy-other-\(reason)")
+        let copy = try giver(harness, rows: 5).makeCopy()
+        let taker = try harness.store(3, schema: reason == 0 ? Self.schema.replacing("'x'", with: "'y'") : Self.schema)
+        if reason == 1 { try taker.connection.execute("ALTER TABLE b ADD COLUMN mine") }
+        if reason == 2 { try taker.connection.execute("CREATE TRIGGER mine AFTER DELETE ON a BEGIN SELECT 1; END") }
+        #expect(taker.refusal(of: copy)?.contains(reason == 0 ? "other tables or columns" : "another program") == true)
+    }
+
+    @Test("copy: a pause that is over comes along, and so does what the giver has forgotten")
+    func history() throws {
+        let harness = StoreHarness("copy-history")
+        let giver = try harness.store(1, schema: Self.schema, retention: .seconds(10))
+        try giver.run("INSERT INTO a (id) VALUES (1), (2)")
+        try giver.run("DELETE FROM a WHERE id = 1")
+        try giver.foldClocks()
+        harness.clock.nanoseconds += 60_000_000_000
+        while try giver.maintain(.tombstones) {}
+        _ = try giver.pause("b", host: "here")
+        _ = try giver.resume("b")
+        let taker = try harness.store(2, schema: Self.schema, retention: .seconds(10))
+        #expect(taker.refusal(of: try giver.makeCopy()) == nil)
+        try expectSame(taker, giver)
+        #expect(taker.ask(.assess) == .refused("deletions of table a were forgotten here"))
+    }
+
+    @Test("copy: one that is cut or has another bit is refused, and nothing has changed")
+    func damaged() throws {
+        let harness = StoreHarness("copy-damaged")
+        let copy = try giver(harness, rows: 5).makeCopy()
+        let taker = try harness.store(3, schema: Self.schema)
+        try taker.run("INSERT INTO a (id) VALUES (99)")
+        let (cells, ledger) = (try taker.clockedCells(), taker.ledger)
+        for place in stride(from: copy.count - 1, to: 0, by: -23) {
+            var other = copy
+            other[place] ^= 4
+            for bad in [other, Array(copy[..<place])] { #expect(taker.refusal(of: bad)?.hasPrefix("the copy is damaged") == true) }
+        }
+        #expect(try taker.clockedCells() == cells)
+        #expect(taker.ledger.fingerprint == ledger.fingerprint)
+        try taker.expectSound()
+    }
+
+    @Test("copy: one with wrong records under right fingerprints is refused, or leaves a store that serves and writes on")
+    func wrongRecords() throws {
+        let harness = StoreHarness("copy-wrong")
+        let whole = try CopySpool(beside: .memory(name: ""))
+        try whole.append(try giver(harness, rows: 3).makeCopy())
+        var (place, blocks) = (CopySpool.Place(), [[UInt8]]())
+        while blocks.last != [CopySpool.Kind.end.rawValue] { blocks.append(try whole.block(at: &place).bytes) }
+        var (random, refused) = (Random(seed: 1), 0)
+        for round in 0..<150 {
+            let (spool, chosen) = (try CopySpool(beside: .memory(name: "")), random.below(blocks.count))
+            for (index, var block) in blocks.enumerated() {
+                if index == chosen { block[random.below(block.count)] = UInt8(random.below(round % 2 == 0 ? 8 : 256)) }
+                try spool.append(block: block)
+            }
+            let taker = try harness.store(3, schema: Self.schema)
+            defer { taker.close() }
+            if taker.refusal(of: try spool.read(at: 0, count: Int(spool.count))) != nil {
+                refused += 1
+                #expect(taker.ledger.actors == [])
+            }
+            _ = try taker.serve(taker.ledger.actors.map { .versions($0, 1...taker.ledger.head(of: $0)) })
+            try taker.run("UPDATE b SET r = 0", "DELETE FROM c", "UPDATE a SET t = ''")
+            while try taker.maintain(.keyLists) {}
+            #expect(taker.failure == nil)
+        }
+        #expect((50..<150).contains(refused))
+    }
+
+    @Test("copy: made in steps beside a writer it is of one moment; readers see it whole or not, and no file is left")
+    func files() throws {
+        let folder = try DatabaseFolder()
+        let (giver, taker) = (try folder.makeStore(), try folder.open("taker"))
+        _ = try taker.applySchema([SchemaFile(path: "s", text: "CREATE TABLE t (id INTEGER PRIMARY KEY, v)")])
+        try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
+        try taker.run("INSERT INTO t VALUES (0, 'mine')")
+        let (source, reader, names) = (CopySource(try giver.readers()), try taker.makeReader(), try folder.names())
+        let wants = [ReadRequest.Want.versions(giver.actor, 1...1)]
+        guard case .facts(let facts) = source.perform(.estimate(wants)) else { throw StoreError.closed }
+        #expect(facts.wantedCells == 900 && facts.allCells == 900 && facts.databaseBytes > 900_000)
+        var (offset, steps, isWhole): (UInt64, Int, Bool) = (0, 0, false)
+        while !isWhole {
+            guard case .made(let count, let isLast) = source.perform(.make(isFirst: steps == 0)),
+                case .piece(let bytes) = source.perform(.read(offset: offset, count: Int(count - offset)))
+            else { throw StoreError.closed }
+            #expect(taker.ask(.write(offset: offset, bytes)) == .done)
+            try giver.run("DELETE FROM t WHERE id = \(900 - steps)")
+            (offset, steps, isWhole) = (count, steps + 1, isLast)
+        }
+        #expect(steps > 4)
+        #expect(try folder.names() == names)
+        _ = reader.read(ReadRequest(wants: [.versions(taker.actor, 1...1)], byteLimit: .max))
+        let before = try reader.prepare(Statement("SELECT id FROM t"))
+        #expect(try before.next() == [.integer(0)])
+        #expect(taker.ask(.install) == .installed([.completed(giver.actor, versions: 1...1)]))
+        #expect(try before.next() == nil)
+        #expect(try taker.text("SELECT count(*) FROM t") == ["901"])
+        // With the clocks that it had read before, it would serve other rows.
+        let all = ReadRequest(wants: wants + [.versions(taker.actor, 1...1)], byteLimit: .max)
+        #expect(reader.read(all) == taker.perform(.read(all)))
+        try taker.expectSound()
+    }
+}

@@ -76,8 +76,13 @@ extension NodeDriver {
             logger.warning("the recording ends here: it is of one node, and another takes its place")
             recorder.end()
         }
+        // The new node knows of no copy, and would never drop one: a half-made one holds the write-ahead log back, and both take room.
+        former.copies.stop()
+        former.writer.perform(.read(ReadRequest(copy: .dropTaken))) { _ in }
+        let copies = CopyThread(former.readers.source)
         running = Running(
-            node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members)
+            node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,
+            copies: copies)
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
         compression?.renew(cluster: network)
         show(MemberChanges(forgotten: others.map(\.record.actor)))

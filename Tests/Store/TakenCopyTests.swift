@@ -176,6 +176,46 @@ extension Store {
         #expect(taker.ask(.assess) == .refused("deletions of table a were forgotten here"))
     }
 
+    @Test("copy: a row that the taker has inserted and changed goes with a copy whose giver has forgotten deletions")
+    func changedBesideForgotten() throws {
+        let harness = StoreHarness("copy-forgotten")
+        let giver = try harness.store(1, schema: Self.schema, retention: .seconds(10))
+        try giver.run("INSERT INTO a (id) VALUES (1), (2)")
+        try giver.run("DELETE FROM a WHERE id = 1")
+        try giver.foldClocks()
+        harness.clock.nanoseconds += 60_000_000_000
+        while try giver.maintain(.tombstones) {}
+        let taker = try harness.store(2, schema: Self.schema, retention: .seconds(10))
+        try taker.run("INSERT INTO a VALUES (7, 7, 'mine')")
+        try taker.run("UPDATE a SET n = 70")
+        #expect(taker.refusal(of: try giver.makeCopy()) == nil)
+        #expect(try taker.text("SELECT id, n FROM a ORDER BY id") == ["2|NULL", "7|70"])
+        try taker.expectSound()
+    }
+
+    @Test("copy: a deletion that has a hash alone comes along, and holds against the taker's rows and later ones")
+    func hashedDeletions() throws {
+        let harness = StoreHarness("copy-hashed")
+        let (giver, taker) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
+        let late = try harness.store(3, schema: Self.schema)
+        var rows: [RowChange] = []
+        for (sequence, name) in ["mine", "late"].enumerated() {
+            let key = HashedKey.make(hash: HashedKey.hash(of: PackedKey.encode([.text(Array(name.utf8))])))
+            let sentinel = RowChange.Sentinel(columnVersion: 2, sequence: UInt64(sequence))
+            rows.append(RowChange(table: 0, key: key, causalLength: 2, sentinel: sentinel, cells: []))
+        }
+        let id = try #require(ChunkID(actor: harness.actor(4), version: 1, sequences: 0...1, lastSequence: 1))
+        let body = ChangesetCodec.encode(Changeset(tables: [.init(name: "b", columns: [])], rows: rows))
+        giver.take([Chunk(id: id, timestamp: .zero, body: body)])
+        try giver.finishUpkeep()
+        try taker.run("INSERT INTO b (name) VALUES ('mine'), ('stays')")
+        #expect(taker.refusal(of: try giver.makeCopy()) == nil)
+        try taker.reloadMemory()
+        taker.take(try late.run("INSERT INTO b (name) VALUES ('late')").chunks)
+        #expect(try taker.text("SELECT name FROM b") == ["stays"])
+        try taker.expectSound()
+    }
+
     @Test("copy: one that is cut or has another bit is refused, and nothing has changed")
     func damaged() throws {
         let harness = StoreHarness("copy-damaged")

@@ -22,6 +22,7 @@ struct CopyInstaller {
     private var tablesByID: [Int64: Table] = [:]
     private var record: [UInt8] = []
     private var newest: UInt64 = 0
+    private var hasHashedKeys = false
 
     /// - Parameter start: of the block behind the head.
     init(_ head: CopyHead, _ spool: CopySpool, from start: CopySpool.Place, into store: Store) throws(StoreError) {
@@ -155,15 +156,15 @@ struct CopyInstaller {
             let table = try table(Int64(bitPattern: try reader.readVarint()))
             appendVarint(UInt64(table.id), to: &list)
             // Live rows, then deleted ones.
-            for areKeys in [table.keying == .packedKey, true] {
+            for areDeleted in [false, true] {
                 let count = try reader.readVarint()
                 appendVarint(count, to: &list)
                 for _ in 0..<count {
-                    guard areKeys else {
+                    guard areDeleted || table.keying == .packedKey else {
                         appendVarint(try reader.readVarint(), to: &list)
                         continue
                     }
-                    let key = try Self.readKey(&reader, of: table)
+                    let key = try Self.readKey(&reader, of: table, isDeleted: areDeleted)
                     appendVarint(UInt64(key.count), to: &list)
                     list.append(contentsOf: key)
                 }
@@ -172,9 +173,12 @@ struct CopyInstaller {
         return list
     }
 
-    private static func readKey(_ reader: inout RecordReader, of table: Table) throws(MalformedInput) -> UnsafeRawBufferPointer {
+    private static func readKey(
+        _ reader: inout RecordReader, of table: Table, isDeleted: Bool
+    ) throws(MalformedInput) -> UnsafeRawBufferPointer {
         let key = try reader.readBytes()
-        if !table.isPlainKey(key), let misfit = KeyFit.misfit(try PackedKey.decode(Array(key)), in: table) {
+        if table.isPlainKey(key) || (isDeleted && HashedKey.isOne(Array(key))) { return key }
+        if let misfit = KeyFit.misfit(try PackedKey.decode(Array(key)), in: table) {
             throw MalformedInput("table \(table.name): \(misfit)")
         }
         return key
@@ -214,6 +218,11 @@ struct CopyInstaller {
             try Bookkeeping.writeMeta(connection, CollectedTombstones.key(table, "length"), Int64(given.collected.length))
             try Bookkeeping.writeMeta(connection, CollectedTombstones.key(table, "newest"), given.collected.newest)
             table.collected = nil
+        }
+        // The giver has looked for their rows already. Keys that come later have to be compared, those that are merged again first.
+        if hasHashedKeys {
+            try Bookkeeping.writeMeta(store.connection, HashedKey.metaKey, 1)
+            store.catalog.mayHaveHashedKeys = true
         }
         if newest > 0 { store.clock.observe(HybridTimestamp(ntp64: newest), wall: store.options.wallClock()) }
     }
@@ -299,8 +308,9 @@ struct CopyInstaller {
         }
     }
 
-    private func writeTombstone(_ reader: inout RecordReader, _ table: Table) throws {
-        let key = Array(try Self.readKey(&reader, of: table))
+    private mutating func writeTombstone(_ reader: inout RecordReader, _ table: Table) throws {
+        let key = Array(try Self.readKey(&reader, of: table, isDeleted: true))
+        if HashedKey.isOne(key) { hasHashedKeys = true }
         let (length, given, version) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
         guard length > 0, length & 1 == 0 else { throw MalformedInput("a tombstone has the causal length \(length)") }
         let sentinel = SentinelClock(site: try site(given, of: version), version: version, sequence: try reader.readCounter())

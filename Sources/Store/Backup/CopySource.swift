@@ -80,17 +80,26 @@ package final class CopySource {
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // By their ids, so that no version is looked at twice, whatever is asked.
         var ids = IntervalSet()
+        var parts: [UInt64: UInt64] = [:]
         for want in wants {
             switch want {
-            case .sequences(_, _, let sequences): facts.wantedCells += min(sequences.count, Self.cellLimit)
+            case .sequences(let actor, let version, let sequences):
+                guard let site = clocks.sites.ordinal(of: actor), version <= Bookkeeping.lastVersion else { continue }
+                parts[UInt64(Bookkeeping.versionID(site, version)), default: 0] += min(sequences.count, Self.cellLimit)
             case .versions(let actor, let versions):
                 guard let site = clocks.sites.ordinal(of: actor), versions.lowerBound <= Bookkeeping.lastVersion else { continue }
                 let last = min(versions.upperBound, Bookkeeping.lastVersion)
                 ids.insert(UInt64(Bookkeeping.versionID(site, versions.lowerBound))...UInt64(Bookkeeping.versionID(site, last)))
             }
         }
+        // Where a version of Corrosion ends is not known: a byte of its key list stands for a cell.
         let sum = try connection.prepareUncached(
-            "SELECT coalesce(sum(min(last_sequence + 1, \(Self.cellLimit))), 0) FROM __patina_versions WHERE id BETWEEN ?1 AND ?2")
+            """
+            SELECT coalesce(sum(CASE last_sequence WHEN \(ImportedVersions.lastSequence)
+                THEN length(keys) + (SELECT coalesce(sum(length(p.keys)), 0) FROM __patina_key_pages AS p WHERE p.id = v.id)
+                ELSE min(last_sequence + 1, \(Self.cellLimit)) END), 0)
+            FROM __patina_versions AS v WHERE id BETWEEN ?1 AND ?2
+            """)
         func cells(_ ids: ClosedRange<UInt64>) throws(StoreError) -> UInt64 {
             try sum.bind(1, ids.lowerBound)
             try sum.bind(2, ids.upperBound)
@@ -98,6 +107,7 @@ package final class CopySource {
             return try sum.step() ? UInt64(clamping: sum.integer(0)) : 0
         }
         for range in ids.ranges { facts.wantedCells += try cells(range) }
+        for (id, count) in parts { facts.wantedCells += min(count, try cells(id...id)) }
         facts.allCells = try cells(0...UInt64(Int64.max))
         return facts
     }

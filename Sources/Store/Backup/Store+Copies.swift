@@ -122,6 +122,13 @@ extension Store {
                 throw .noCopy("this node has more than \(options.limits.heldBytes) bytes of versions that the copy lacks")
             }
         }
+        // They are served newest first. Where deletions were forgotten, a change is refused before the insertion of its row.
+        chunks.sort { (one: Chunk, other: Chunk) -> Bool in
+            if one.timestamp != other.timestamp { return one.timestamp < other.timestamp }
+            if one.id.actor != other.id.actor { return one.id.actor < other.id.actor }
+            if one.id.version != other.id.version { return one.id.version < other.id.version }
+            return one.id.sequences.lowerBound < other.id.sequences.lowerBound
+        }
         return (chunks, empties)
     }
 

@@ -21,6 +21,8 @@ struct TemplateOutput {
     private(set) var isEdited = false
     /// Whether the command has to run; nil: only the mark beside the file can tell.
     private var isDue: Bool?
+    /// Whether the command has ever been started, however it ended.
+    private(set) var hasStartedCommand = false
 
     init(_ rule: TemplateRule) {
         source = rule.source
@@ -142,6 +144,7 @@ struct TemplateOutput {
         } catch {
             throw TemplateFault("cannot run '\(words)': \(error.reason)")
         }
+        hasStartedCommand = true
         guard let status = waitForProcess(process, atMost: limit).status else {
             throw TemplateFault("'\(words)' ended, and the system does not tell how")
         }

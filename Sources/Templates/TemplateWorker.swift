@@ -122,12 +122,24 @@ extension TemplateRule {
     ///
     /// - Returns: what is worth a look.
     public func renderOnce(_ client: AgentClient, print: @escaping (String) -> Void) throws(TemplateFault) -> [String] {
+        try renderOnce(client, commandMayFail: false, print: print)
+    }
+
+    /// - Parameter commandMayFail: a command that was started and has failed is worth a look, and no more.
+    package func renderOnce(
+        _ client: AgentClient, commandMayFail: Bool, print: @escaping (String) -> Void
+    ) throws(TemplateFault) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
         let text = try renderer.render(from: PlainDatabase(client), print: print)
         var output = TemplateOutput(self)
         _ = try output.write(text)
-        if output.isPending { try output.runCommand() }
+        do throws(TemplateFault) {
+            if output.isPending { try output.runCommand() }
+        } catch {
+            guard commandMayFail, output.hasStartedCommand else { throw error }
+            return renderer.warnings + [error.description]
+        }
         return renderer.warnings
     }
 

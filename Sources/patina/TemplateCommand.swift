@@ -57,7 +57,11 @@ struct TemplateCommand: ParsableCommand {
         for rule in rules where !dryRun && Files.exists(rule.source) && !Files.isDirectory(rule.source) {
             CommandLog.template.write(.info, "Watching and rendering \(Self.resolved(rule.source)) to \(rule.destination)")
         }
-        if once { return try each(rules) { rule throws(TemplateFault) in try rule.renderOnce(client, print: print) } }
+        if once {
+            // Corrosion does not look at how the command ended, so units render first and have it reload a program that is yet to start.
+            let mayFail = Dialect.current == .corrosion
+            return try each(rules) { rule throws(TemplateFault) in try rule.renderOnce(client, commandMayFail: mayFail, print: print) }
+        }
         if dryRun {
             return try each(rules) { rule throws(TemplateFault) in
                 var warnings: [String] = []

@@ -67,6 +67,7 @@ DIFFERENCES: Differences = {
     **says("DIR/nowhere.toml: No such file", "agent-no-config"),
     **says("^could not start agent: .*Address already in use", "agent-api-taken", "agent-gossip-taken"),
     **says('^While parsing env filters: .*"a=b=c".*, using default', "agent-rust-log"),
+    **says("^warning: 'false' failed with exit code 1", "template-command-fails"),
     "log-set-wrong": fails('"a=b=c"', stdout="ERROR corrosion::admin: DETAILS\n"),
     "reload-destructive": fails(
         r"^Failed to reload schema: .*won't remove column without the destructive flag set \(table: 'more', column: 'v'\)",
@@ -110,7 +111,6 @@ DIFFERENCES: Differences = {
     "exec-ddl-drop": fails("no such table: loose"),
     "backup-no-database": fails("DIR/nope.db", after={"absent": ["DIR/nope.db", "DIR/b4.db"]}),
     "restore-junk": fails("not a backup that can be restored", after={"DIR/state.db": {"rows of todo": 1}}),
-    "template-command-fails": fails("'false' failed with exit code 1", stdout=rendering("good.tpl", "good3.out")),
 
     # A panic there is an error here.
     "lock-empty": fails("the command is empty", exit=2),

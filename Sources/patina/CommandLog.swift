@@ -41,7 +41,9 @@ struct CommandLog {
 
     /// Directives that are not understood are passed over, as there: a command does not fail for its log.
     private static let filter: LogFilter = {
-        let directives = (Environment.variables["RUST_LOG"] ?? "").split(separator: ",").filter { (try? LogFilter(String($0))) != nil }
+        let text = Environment.variables["RUST_LOG"] ?? "info"
+        // A variable that is there and empty lets nothing pass.
+        let directives = (text.isEmpty ? "off" : text).split(separator: ",").filter { (try? LogFilter(String($0))) != nil }
         return (try? LogFilter(directives.joined(separator: ","))) ?? LogFilter()
     }()
 

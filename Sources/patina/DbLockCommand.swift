@@ -51,7 +51,11 @@ struct DbLock: ParsableCommand {
             if process == 0 { _exit(1) }
             if number != SIGINT || tcgetpgrp(STDIN_FILENO) != getpgrp() { kill(process, number) }
         }
-        for number in [SIGTERM, SIGHUP, SIGINT] { signal(number, passOn) }
+        for number in [SIGTERM, SIGHUP, SIGINT] {
+            // What the caller ignores, as `nohup` does, stays so for both.
+            let former = signal(number, SIG_IGN)
+            if unsafeBitCast(former, to: Int.self) != unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, passOn) }
+        }
         signal(SIGCHLD, SIG_DFL)
         let arguments = words.map { strdup($0) } + [nil]
         let variables = Environment.variables.map { strdup("\($0.key)=\($0.value)") } + [nil]

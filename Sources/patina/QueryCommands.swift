@@ -126,12 +126,15 @@ struct StatementOptions: ParsableArguments {
         Statement(sql, parameters.isEmpty ? .none : .positional(parameters.map { .text($0) }))
     }
 
-    var timeout: Duration? { timeoutSeconds.map { .seconds($0) } }
+    /// A year is more than anybody waits, and far from where durations end.
+    private static let longestSeconds = 31_536_000.0
+
+    var timeout: Duration? { timeoutSeconds.map { .seconds(min($0, Self.longestSeconds)) } }
 
     func validate() throws {
         guard let timeoutSeconds else { return }
-        // A year is more than anybody waits, and far from where durations end.
-        guard timeoutSeconds >= 0, timeoutSeconds <= 31_536_000 else {
+        // Corrosion takes any number of 64 bits.
+        guard timeoutSeconds >= 0, timeoutSeconds <= Self.longestSeconds || Dialect.current == .corrosion else {
             throw ValidationError("--timeout must be a number of seconds, 0 or more, not \(timeoutSeconds).")
         }
         if Dialect.current == .corrosion, timeoutSeconds != timeoutSeconds.rounded() {

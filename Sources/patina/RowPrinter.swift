@@ -102,18 +102,19 @@ struct RowPrinter {
 
     /// Cells that are too wide for the terminal stand below each other, broken between words. A long word stays whole, to be copied.
     private static func printBlock(_ cells: [(title: String, text: String)], width: Int) {
-        let indentation = min(cells.map(\.title.count).max() ?? 0, width / 2) + 2
+        let indentation = min(cells.map { TextTable.width($0.title) }.max() ?? 0, width / 2) + 2
         for (title, text) in cells {
-            var line = title + String(repeating: " ", count: max(2, indentation - title.count))
-            var length = line.count
+            var line = title + String(repeating: " ", count: max(2, indentation - TextTable.width(title)))
+            var length = TextTable.width(line)
             var isFirst = true
             for word in text.split(separator: " ", omittingEmptySubsequences: false) {
-                if !isFirst, length + 1 + word.count > width {
+                let wordWidth = TextTable.width(String(word))
+                if !isFirst, length + 1 + wordWidth > width {
                     Output.line(line)
                     (line, length, isFirst) = (String(repeating: " ", count: indentation), indentation, true)
                 }
                 line += (isFirst ? "" : " ") + word
-                length += word.count + (isFirst ? 0 : 1)
+                length += wordWidth + (isFirst ? 0 : 1)
                 isFirst = false
             }
             Output.line(text.isEmpty ? title : line)

@@ -38,6 +38,9 @@ def test_rows(workspace: Workspace) -> None:
     check_equal([json.loads(line) for line in agent.cli("query", sql, "--json").stdout.splitlines()],
                 [{"n": 7, "t": 'a,"b"', "n:1": [0, 255]}, {"n": 1000.5, "t": "", "n:1": None}], "JSON")
     agent.cli("query", sql, "--json", "--csv", expect=2)
+    check_equal(run([link(workspace), *patina[1:], "query", "SELECT 1", "--timeout", str(2**64 - 1)]).stdout, "1\n", "all the time")
+    silent = run([link(workspace), *patina[1:], "exec", "DELETE FROM rows"], environment={"RUST_LOG": ""})
+    check_equal(silent.stdout, "", "the log with an empty filter")
     check_equal(shown(*patina, "query", "SELECT 1 AS a WHERE 0"), "a\n─\n", "no rows")
     check_equal(shown(*patina, "query", "SELECT 1 AS id, printf('%.30c %.30c', 'a', 'b') AS text", columns=40),
                 f"id    1\ntext  {'a' * 30}\n      {'b' * 30}\n", "what is too wide")
@@ -144,6 +147,7 @@ def test_lock(workspace: Workspace) -> None:
     writer.join(20)
     check_equal(agent.client().scalar("SELECT count(*) FROM rows"), 2, "rows afterwards")
     agent.cli("db", "lock", "sh -c 'kill -9 $$'", expect=1)
+    run(["nohup", agent.patina, "-c", agent.configuration, "db", "lock", "sh -c 'kill -HUP $PPID $$'"])
 
     agent.cli("backup", backup := agent.directory / "backup.db")
     agent.terminate()

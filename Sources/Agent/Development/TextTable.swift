@@ -19,8 +19,25 @@ public struct TextTable: Sendable {
         rows.append(cells + Array(repeating: "", count: header.count - cells.count))
     }
 
-    /// Characters of the longest line.
-    private static func width(_ cell: String) -> Int { cell.split(separator: "\n").map(\.count).max() ?? 0 }
+    /// How many columns of a terminal the longest line takes.
+    package static func width(_ cell: String) -> Int {
+        var (longest, line) = (0, 0)
+        for character in cell {
+            line = character == "\n" ? 0 : line + (isWide(character) ? 2 : 1)
+            longest = max(longest, line)
+        }
+        return longest
+    }
+
+    /// Emoji, and the blocks that Unicode's East Asian Width calls wide or full.
+    private static func isWide(_ character: Character) -> Bool {
+        guard let scalar = character.unicodeScalars.first, scalar.value >= 0x1100 else { return false }
+        switch scalar.value {
+        case 0x1100...0x115F, 0x2E80...0x303E, 0x3041...0xA4CF, 0xAC00...0xD7A3, 0xF900...0xFAFF: return true
+        case 0xFE30...0xFE6F, 0xFF01...0xFF60, 0xFFE0...0xFFE6, 0x2_0000...0x3_FFFD: return true
+        default: return scalar.properties.isEmojiPresentation
+        }
+    }
 
     /// The lines of the table, without trailing blanks, each indented by `indentation` blanks.
     public func lines(indentation: Int = 0) -> [String] {

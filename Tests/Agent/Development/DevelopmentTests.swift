@@ -24,6 +24,13 @@ private func withFolder<Value>(_ body: (String) async throws -> Value) async thr
         #expect(table.lines(indentation: 1) == [" name      n", " ──────  ───  ─", " a       100  x", " longer    2"])
     }
 
+    @Test("text table: ideographs and emoji take two columns, an accent none")
+    func wideCharacters() {
+        var table = TextTable(columns: [("a", .left), ("n", .right)])
+        for cell in ["日本語", "😀", "e\u{301}"] { table.add([cell, "1"]) }
+        #expect(table.lines() == ["a       n", "──────  ─", "日本語  1", "😀      1", "e\u{301}       1"])
+    }
+
     @Test(
         "durations: printed in milliseconds with one digit, rounded",
         arguments: [

@@ -39,7 +39,7 @@ struct InitCluster: ParsableCommand {
         let address = try Address(ofMember: address)
         let setup = try host.setup(global, at: address)
         try setup.found(at: address).tell()
-        let option = global.namesConfiguration ? " --config \(global.configurationPath)" : ""
+        let option = global.namesConfiguration ? " --config \(HostSetup.shellWord(global.configurationPath))" : ""
         Output.error("Invite each other host with\n    patina init invite ITS_ADDRESS\(option)")
         Output.error("That needs \(setup.authorityKeyFile), which no other host does: keep a copy of it in a safe place.")
     }
@@ -119,6 +119,13 @@ struct HostOptions: ParsableArguments {
     func validate() throws { _ = try listen.map { try Address($0, usualPort: HostSetup.usualPort) } }
 
     func setup(_ global: GlobalOptions, at address: Address) throws -> HostSetup {
+        let files: [(option: String, path: String?)] = [
+            ("--config", global.configurationPath), ("--db-path", global.dbPath), ("--admin-path", global.adminPath),
+        ]
+        for (option, path) in files {
+            guard let path, path.isEmpty || path.hasSuffix("/") || Files.isDirectory(path) else { continue }
+            throw Failure("\(option) '\(path)' is a folder: name a file in it", code: 2)
+        }
         let isChosen = global.namesConfiguration || Files.exists(global.configurationPath)
         var setup = HostSetup(configurationFile: isChosen ? global.configurationPath : HostSetup.systemConfiguration)
         (setup.user, setup.database, setup.adminSocket) = (user, global.dbPath, global.adminPath)
@@ -157,6 +164,10 @@ extension Address {
 
     fileprivate init(ofMember text: String) throws {
         try self.init(text, usualPort: HostSetup.usualPort)
-        if isUnspecified { throw ValidationError("Nobody reaches a host at '\(text)': name one of its addresses, such as 10.0.0.1.") }
+        // Multicast and broadcast.
+        var isOfMany = high >> 56 == 0xFF
+        if let number = ipv4 { isOfMany = number >> 28 == 0xE || number == UInt32.max }
+        guard isUnspecified || isOfMany else { return }
+        throw ValidationError("Nobody reaches a host at '\(text)': name one of its addresses, such as 10.0.0.1.")
     }
 }

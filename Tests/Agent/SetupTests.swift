@@ -23,7 +23,7 @@ struct SetupTests {
     func pasted() throws {
         let made = try invitation()
         let lines = made.text.split(separator: "\n").map { "\t  \($0) \u{A0}\r\n\r\n" }
-        #expect(try Invitation(text: "$ patina init invite 10.0.0.2\n\(lines.joined())Regards") == made)
+        #expect(try Invitation(text: "Patina invitation for you:\n$ patina init invite 10.0.0.2\n\(lines.joined())Regards") == made)
     }
 
     @Test("invitations: one that has lost any line with a key or a certificate is refused")
@@ -44,6 +44,8 @@ struct SetupTests {
         #expect(refusal(text(key: other.member.key, authorities: one.authorities)).contains("its key"))
         #expect(refusal(text(key: one.member.key, authorities: other.authorities)).contains("has not signed"))
         #expect(refusal(one.text.replacing("address 10.0.0.2", with: "address 10.0.0.3")).contains("not for 10.0.0.3"))
+        #expect(refusal(one.text.replacing("10.0.0.2:4001", with: "10.0.0.2:0")).contains("no address"))
+        #expect(refusal(one.text.replacing("\n", with: " ")).contains("joined"))
         #expect(refusal(one.text, now: .max).contains("has ended"))
         #expect(refusal(one.text.replacing("Patina invitation 1", with: "Patina invitation 2")).contains("later version"))
     }

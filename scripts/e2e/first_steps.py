@@ -131,6 +131,7 @@ def test_refusals(workspace: Workspace) -> None:
         host.shell("useradd guest; install -d -m 700 /hidden; ln /usr/local/bin/patina /hidden/patina")
         refused("patina init invite 10.0.0.2", "in no cluster")
         refused("patina init cluster 10.0.0.2", "does not have the address 10.0.0.2")
+        refused("patina init cluster 10.0.0.1 --db-path /var/lib/patina", "/var/lib belongs to root")
         refused("patina init cluster 10.0.0.1", "run this as root", user="guest")
         refused("/hidden/patina init cluster 10.0.0.1", "install /hidden/patina /usr/local/bin/patina")
         refused("patina init join", "there is no invitation")
@@ -150,6 +151,9 @@ def test_refusals(workspace: Workspace) -> None:
 
 def test_folders_of_ones_own(workspace: Workspace) -> None:
     """With --config all of a host is in one folder, and the command that `patina init` names starts it."""
+    for mistake in (["-c", "one/"], ["-c", "one/config.toml", "--db-path", "."]):
+        said = run([workspace.patina, "init", "cluster", "127.0.0.1", *mistake], cwd=workspace.directory, expect=2).stderr
+        check("is a folder" in said and not (workspace.directory / "one").exists(), f"{mistake}: {said}")
     invitation, configurations = "", []
     for name in ("first", "second one"):
         gossip, api = free_ports(2)

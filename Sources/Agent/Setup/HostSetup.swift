@@ -57,7 +57,13 @@ package struct HostSetup {
             Invitation(address: address, bootstrap: [], member: member, authorities: authority.certificate), key: authority.key)
     }
 
-    package func join(by invitation: Invitation) throws -> Outcome { try setUp(invitation, key: nil) }
+    package func join(by invitation: Invitation) throws -> Outcome {
+        var outcome = try setUp(invitation, key: nil)
+        if invitation.bootstrap.isEmpty {
+            outcome.notes.append("warning: the invitation names no other host: write one into gossip.bootstrap")
+        }
+        return outcome
+    }
 
     /// Puts the certificate and the key of an invitation in the place of those that a member has, and returns their paths.
     package static func renew(_ configuration: AgentConfiguration, by invitation: Invitation) throws -> AgentConfiguration.KeyPair {
@@ -122,14 +128,15 @@ package struct HostSetup {
     }
 
     /// Who runs the agent: the user that was named; else who has data already; else `patina` for the host's own agent; else the caller.
-    private func account(data: String) throws(SetupError) -> (name: String, existing: Account?) {
+    private func account(data: String, hasDatabase: Bool) throws(SetupError) -> (name: String, existing: Account?) {
         let caller = Account.current
         guard caller.user == 0 else {
             guard user == nil || user == caller.name else { throw SetupError("only root can set up an agent for another user (--user)") }
             return (caller.name, caller)
         }
         if let user { return (user, Account.named(user)) }
-        if let owner = Account.owner(of: data), owner.user != 0 || !Self.isEmpty(data) { return (owner.name, owner) }
+        // Most folders are root's: that is no reason to run as root.
+        if let owner = Account.owner(of: data), owner.user != 0 || hasDatabase { return (owner.name, owner) }
         return isSystemWide ? (Self.systemUser, Account.named(Self.systemUser)) : (caller.name, caller)
     }
 
@@ -172,7 +179,7 @@ package struct HostSetup {
         }
 
         let data = Files.parent(of: Self.absolute(configuration.database.path)) ?? "/"
-        let (name, existing) = try account(data: data)
+        let (name, existing) = try account(data: data, hasDatabase: Files.exists(configuration.database.path))
         let hasUnit = isSystemWide && ServiceUnit.isUsed
         let writesUnit = hasUnit && !ServiceUnit.exists
         // A user that is yet to be made owns nothing, and is in no group.
@@ -236,7 +243,8 @@ package struct HostSetup {
         return "/" + whole.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
     }
 
-    private static func shellWord(_ path: String) -> String {
+    /// A path as one word for a shell.
+    package static func shellWord(_ path: String) -> String {
         path.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) } ? path : "'\(path.replacing("'", with: "'\\''"))'"
     }
 }

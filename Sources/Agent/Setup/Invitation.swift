@@ -77,7 +77,10 @@ extension Invitation {
     /// Takes only what the cluster will take. What stands before and behind the invitation is passed over.
     init(text: String, now: time_t = time(nil)) throws(SetupError) {
         let all = text.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace).joined(separator: " ") }
-        guard let first = all.firstIndex(where: { $0.hasPrefix(Self.title + " ") }) else {
+        func damaged(_ what: String) -> SetupError { SetupError("the invitation is damaged: \(what); copy all of it once more") }
+        func isTitle(_ line: String) -> Bool { line.hasPrefix(Self.title + " ") && Int(line.dropFirst(Self.title.count + 1)) != nil }
+        guard let first = all.firstIndex(where: isTitle) else {
+            if all.contains(where: { $0.hasPrefix("\(Self.title) \(Self.format) ") }) { throw damaged("its lines have been joined") }
             throw SetupError(
                 "there is no invitation on standard input: it begins with the line \"\(Self.title) \(Self.format)\", and `patina init "
                     + "invite` prints it at the first host")
@@ -85,12 +88,11 @@ extension Invitation {
         guard all[first] == "\(Self.title) \(Self.format)" else {
             throw SetupError("the invitation is of a later version of Patina: install that here as well")
         }
-        func damaged(_ what: String) -> SetupError { SetupError("the invitation is damaged: \(what); copy all of it once more") }
         guard let last = all[first...].firstIndex(of: Self.lastLine) else { throw damaged("its last line is missing") }
         let lines = all[first..<last]
         func values(_ name: String) -> [String] { lines.filter { $0.hasPrefix(name + " ") }.map { String($0.dropFirst(name.count + 1)) } }
 
-        guard let address = values("address").first.flatMap({ Address($0) }) else { throw damaged("it has no address") }
+        guard let address = values("address").first.flatMap({ Address($0) }), address.port != 0 else { throw damaged("it has no address") }
         let body = lines.joined(separator: "\n")
         let blocks = pemBlocks("CERTIFICATE", in: body)
         let certificates = blocks.compactMap { try? X509Certificate(pem: $0) }

@@ -53,6 +53,22 @@ def test_set_id(workspace: Workspace) -> None:
         check(documents(agent, {"Sync": "CheckBookieConsistency"})[0]["ok"], "node and database agree")
 
 
+def test_the_last_to_move_knows_the_others(workspace: Workspace) -> None:
+    """A node without bootstrap addresses remembers who went ahead of it, also after a restart, and does not take itself for all."""
+    first, second = workspace.cluster(2)
+    ahead = actor(second)
+    set_id(second, 7)
+    second.kill()
+    wait_until(lambda: members_alive(first) == 1, 20, "the second has left")
+    first.client().execute("INSERT INTO rows (id) VALUES (1)")
+    set_id(first, 7)
+    for when in ("after the move", "after a restart"):
+        check(ahead in [member["id"] for member in documents(first, {"Cluster": "AllMembers"})], f"the second is forgotten {when}")
+        first.terminate()
+        first.start()
+    wait_for_equal_dumps([first, second.start()], 30)
+
+
 def test_set_id_and_files(workspace: Workspace) -> None:
     """The later of set-id and a change of `gossip.cluster_id` holds; a backup has the id, and takes another as Corrosion's does."""
     agent = Agent(workspace, "node", lines="cluster_id = 5").start()

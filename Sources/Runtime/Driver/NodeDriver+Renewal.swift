@@ -66,8 +66,9 @@ extension NodeDriver {
         settings.generation = (former.node.member(settings.actor)?.record.generation ?? settings.generation) + 1
         settings.bootstrap = former.node.bootstrap
         settings.seed &+= 1
-        // The others may follow, and it may be that no bootstrap address leads to them.
-        let contacts = others.filter { $0.state != .left }.map(\.record) + former.node.unheardMembers
+        // The others may follow, those that said goodbye may have gone ahead, and it may be that no bootstrap address leads to them.
+        let isMoving = network != former.node.configuration.cluster
+        let contacts = others.filter { isMoving || $0.state != .left }.map(\.record) + former.node.unheardMembers
         var node = Node(configuration: settings, ledger: ledger, members: contacts)
         node.recall(absentVersions: former.node.absentVersions.bytes)
         node.nextSession = former.node.nextSession
@@ -87,5 +88,7 @@ extension NodeDriver {
         compression?.renew(cluster: network)
         show(MemberChanges(forgotten: others.map(\.record.actor)))
         deliver(.started)
+        // The stored list is the former node's, and whoever sets a cluster id often restarts the agent next.
+        deliver(.deadlinePassed(.node(.saveMembers)))
     }
 }

@@ -10,6 +10,8 @@ from harness import Failure, check, wait_until
 # What an agent may name, by a part of the sentence, and which misfortune explains it.
 DISK, FULL, COPY, ALONE = "MiB left", "cannot be written", "was copied", "no other member answers"
 LACKING = "dropped here and made again"
+# Agents are killed all the time.
+DOWN = "is down since"
 # An agent that has just started has not met the others yet.
 SECONDS_TO_MEET = 10
 
@@ -48,7 +50,7 @@ class HealthWatch(threading.Thread):
         status = agent.client(timeout=5).request("GET", "/v1/status").json
         began = self.started.setdefault(process.pid, time.monotonic())
         self.looks += 1
-        explained = set(self.explained.get(agent.name, ()))
+        explained = {DOWN, *self.explained.get(agent.name, ())}
         if time.monotonic() - began < SECONDS_TO_MEET:
             explained.add(ALONE)
         for problem in status["problems"]:

@@ -59,7 +59,9 @@ extension NodeDriver {
         if let compression { status?.compression = compression.counters }
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
         let paused = running?.writer.pauseProblems ?? []
-        status?.problems = paused + watch.problems(sight)
+        let sight = self.sight
+        let down = history?.problems(among: sight.members) ?? []
+        status?.problems = paused + watch.problems(sight) + down
         return status
     }
 }

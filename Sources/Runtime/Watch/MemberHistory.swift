@@ -8,6 +8,8 @@ struct MemberHistory {
     static let roundTripLimit = 20
     /// How long the members of a cluster that the node has left are still told.
     static let leftBehindTime = Duration.seconds(60)
+    /// Members that `problems` names as down; the rest are counted.
+    static let namedDownLimit = 10
 
     private struct Entry {
         var report: MemberReport
@@ -70,6 +72,21 @@ struct MemberHistory {
         let behind = now < leftBehind.until ? leftBehind.reports : []
         let here = Set(members.map(\.record.actor))
         return members.map { entry(for: $0).report } + behind.filter { !here.contains($0.member.record.actor) }
+    }
+
+    /// A sentence for each member that went without a goodbye, the latest first. One at whose address another takes part was replaced.
+    func problems(among members: [Member]) -> [String] {
+        guard members.contains(where: { $0.state == .down }) else { return [] }
+        let taken = Set(members.filter(\.state.isPresent).map(\.record.address))
+        let down = members.filter { $0.state == .down && !taken.contains($0.record.address) }
+            .map { (member: $0, since: entry(for: $0).report.since ?? 0) }
+            .sorted { $0.since > $1.since }
+        let lines = down.prefix(Self.namedDownLimit).map { each -> String in
+            let name = each.member.attributes.host ?? "the member \(each.member.record.actor)"
+            return "\(name) is down since \(utcText(unixMilliseconds: each.since)): it does not answer at \(each.member.record.address)"
+        }
+        let rest = down.count - lines.count
+        return rest > 0 ? lines + ["more members are down: \(rest); the table __patina_members has them all"] : lines
     }
 
     /// What is kept of a member, brought up to date.

@@ -8,14 +8,16 @@ package struct TablePause: Hashable, Sendable {
     package var since: Int64
     package var host: String
 
-    /// `2027-01-31T12:00:00Z`
-    package var sinceText: String {
-        var (time, parts) = (time_t(since / 1_000), tm())
-        gmtime_r(&time, &parts)
-        var buffer = [CChar](repeating: 0, count: 40)
-        let count = strftime(&buffer, buffer.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
-        return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
+    package var sinceText: String { utcText(unixMilliseconds: since) }
+}
+
+/// `2027-01-31T12:00:00Z`
+package func utcText(unixMilliseconds: Int64) -> String {
+    var (time, parts) = (time_t(unixMilliseconds / 1_000), tm())
+    gmtime_r(&time, &parts)
+    var buffer = [CChar](repeating: 0, count: 40)
+    let count = strftime(&buffer, buffer.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
+    return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }
 
 /// Whether one node merges what others write to a table.

@@ -47,6 +47,25 @@ def test_recorded(workspace: Workspace) -> None:
     check(not problems, f"{len(problems)} of {len(cases)} answers differ:\n" + "\n".join(problems[:200]))
 
 
+def test_hidden_functions(workspace: Workspace) -> None:
+    """With a library that does not show SQLite's own functions, JSON as text has the same answers, and JSONB is read."""
+    usual, other = Agent(workspace, "usual"), Agent(workspace, "other")
+    # The program asks for a name that no library has.
+    program = workspace.patina.read_bytes()
+    check(b"sqlite3FindFunction" in program, "the program does not look for SQLite's own functions")
+    other.patina = workspace.directory / "patina"
+    other.patina.write_bytes(program.replace(b"sqlite3FindFunction", b"sqlite3FindNothing_"))
+    other.patina.chmod(0o755)
+    clients = [agent.start().client() for agent in (usual, other)]
+    for expression in (
+        r"""json_extract('{"a\/b":1}', '$."a\/b"')""", r"""'{"\u0041":1}' -> '$'""", "'[1,2]' -> -1", "json('{a:1}')",
+        "json_set('{}', '$.x', json('[1]'), '$.x[1]', 2)", "json_array('[1]', '[[1]]' -> 0, '[[1]]' ->> 0, 1.5, NULL)",
+        "length(json(printf('%.1500c%.1500c', '[', ']')))", "json_object('a', jsonb('[1]')) ->> '$.a[0]'",
+    ):
+        answers = [client.request("POST", "/v1/queries", json.dumps(f"SELECT {expression}").encode()).text for client in clients]
+        check_equal(answers[1].split("\n")[1], answers[0].split("\n")[1], expression)
+
+
 SCHEMA = """
 CREATE TABLE docs (
     id INTEGER PRIMARY KEY NOT NULL,
@@ -227,7 +246,7 @@ def test_analyze(workspace: Workspace) -> None:
     for sql in ("ANALYZE", "analyze main;", "/* one */ ANALYZE main.t", 'ANALYZE "by_a"'):
         check_equal(client.execute(sql)["version"], None, f"the version of {sql}")
         check(index() != guessed, f"after {sql} the index in which all rows are equal is used")
-    for sql in ("ANALYZE nothing", "ANALYZE; DELETE FROM t", "DELETE FROM sqlite_stat1"):
+    for sql in ("ANALYZE nothing", "ANALYZE sqlite_temp_schema", "ANALYZE; DELETE FROM t", "DELETE FROM sqlite_stat1"):
         check_equal(client.transact([sql]).status, 500, f"status of {sql}")
     agent.cli("backup", workspace.directory / "backup.db")
     agent.terminate()

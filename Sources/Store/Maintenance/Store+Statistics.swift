@@ -21,8 +21,9 @@ struct Analysis {
             words.append(
                 words.isEmpty || token.kind == .symbol(UInt8(ascii: ".")) ? scanner.text(of: token) : quoted(scanner.name(of: token)))
         }
-        // The temporary database is the store's.
-        guard !words.isEmpty, words.dropFirst().first.map(folded) != "\"temp\"" else { return nil }
+        // The temporary database is the store's, and statistics there would hide those of the file.
+        let name = words.dropFirst().first.map(folded) ?? ""
+        guard !words.isEmpty, name != "\"temp\"", !name.hasPrefix("\"sqlite_temp_") else { return nil }
         sql = words.joined(separator: " ")
     }
 }

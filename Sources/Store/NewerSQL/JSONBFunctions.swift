@@ -115,6 +115,19 @@ enum JSONBFunctions {
 
     // MARK: By way of SQLite's own
 
+    /// Answers a call without JSONB exactly as SQLite does: indexes and generated columns hold what it has answered before.
+    static func passOn(_ call: OpaquePointer?, _ arguments: SQLArguments, to function: Function) throws(CallFailure) {
+        // A parameter forgets that it is JSON.
+        let terms = arguments.indices.map { function.isValue($0) && sqlite3_value_subtype(arguments[$0]) == subtype ? "json(?)" : "?" }
+        try SideConnection.ask("\(quoted(function.rawValue))(\(terms.joined(separator: ", ")))", for: call) {
+            (question) throws(CallFailure) in
+            for (place, argument) in arguments.enumerated() { try question.bind(place + 1, .value(argument)) }
+            let value = try question.answer()
+            sqlite3_result_value(call, value)
+            if sqlite3_value_subtype(value) == subtype { sqlite3_result_subtype(call, subtype) }
+        }
+    }
+
     /// Answers a call of one of SQLite's functions, whose arguments may be JSONB.
     ///
     /// - Parameter encodes: for the function whose name begins with `jsonb`.

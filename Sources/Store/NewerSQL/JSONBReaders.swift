@@ -4,7 +4,7 @@ import CSQLite
 ///
 /// They are defined anew under their own names, so that no text changes: indexes on expressions are found, and a schema means the same to
 /// every SQLite. A call without JSONB goes straight on to SQLite's own code, which `patina_sqlite3_own_function` finds. Where that cannot
-/// be found, all calls take the way of those with JSONB, by a `SideConnection`, and the two aggregates stay SQLite's.
+/// be found, a `SideConnection` answers it as it is, and the two aggregates stay SQLite's.
 enum JSONBReaders {
     /// False for a SQLite that reads JSONB by itself.
     static let areNeeded = sqlite3_libversion_number() < 3_045_000
@@ -90,7 +90,11 @@ enum JSONBReaders {
     @inline(never)
     private static func translate(_ place: Int, _ call: OpaquePointer?, _ arguments: SQLArguments) {
         CallFailure.reporting(to: call) { () throws(CallFailure) in
-            try JSONBFunctions.answer(call, arguments, as: scalars[place].function, encodes: false)
+            let function = scalars[place].function
+            if arguments.contains(where: { isJSONB($0) }) {
+                return try JSONBFunctions.answer(call, arguments, as: function, encodes: false)
+            }
+            try JSONBFunctions.passOn(call, arguments, to: function)
         }
     }
 

@@ -207,7 +207,9 @@ def test_bounds(workspace: Workspace) -> None:
     ):
         text = client.request("POST", "/v1/queries", json.dumps(f"SELECT length({expression})").encode()).text
         check(any(part in text for part in reason.split("|")), f"{expression}: {text[:300]}")
-    agent.check_alive("after large calls")
+    # The label of its one member is the array [1,2,"a"].
+    client.request("POST", "/v1/queries", json.dumps("SELECT x'8c6b13311332176101' -> 'a'").encode())
+    agent.check_alive("after large calls and damaged JSONB")
 
 
 def test_simulated(workspace: Workspace) -> None:

@@ -19,6 +19,8 @@ struct JSONBText {
         var (place, count) = (element.payload.lowerBound, 0)
         while place < element.payload.upperBound {
             guard let inner = JSONB.element(bytes, at: place, end: element.payload.upperBound) else { throw .malformedJSON }
+            // SQLite 3.40 takes a container that ends in a string for a label, and crashes when it compares a path with it.
+            if isObject, count % 2 == 0, inner.kind == .array || inner.kind == .object { throw .malformedJSON }
             try separate(isValue: isObject && count % 2 == 1, isFirst: count == 0, depth: depth + 1, &output)
             let start = output.count
             try write(inner, depth: depth + 1, to: &output)

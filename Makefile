@@ -49,6 +49,9 @@ deps-build:
 deps-packages:
 	@scripts/install-dependencies.sh --for packages
 
+# Their scripts need Python and git, which `release` does not install.
+test-scale test-upgrade: deps
+
 build: deps ## Build everything for debugging
 	$(SWIFT) build $(PLAIN)
 

@@ -41,6 +41,8 @@ tests)
         sqlite3                                                 # a program that is not ours, in the store's tests
         git ca-certificates                                     # what the Swift package manager calls
         curl python3 python3-venv                               # the end-to-end tests
+        openssl libxxhash0                                      # judge certificates and hashes in the end-to-end tests
+        iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests
         chromium                                                # looks at report pages in the end-to-end tests
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
         valgrind                                                # counts what rows, events and requests cost

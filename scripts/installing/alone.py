@@ -92,8 +92,13 @@ def image(dist: pathlib.Path, work: pathlib.Path) -> None:
         settings = [bundle / "rootfs", access, str(USER), process["cwd"], *mounts]
         return ["unshare", "--mount", "--pid", "--kill-child", script, *settings, "--", *process["env"], *command]
 
-    with _agent(contained("rw", [], process["args"]), client_of(OWN_ADDRESS), work / "alone.log"):
+    with _agent(contained("rw", [], process["args"]), client_of("127.0.0.1"), work / "alone.log"):
+        with socket.socket() as visitor:
+            check(visitor.connect_ex((OWN_ADDRESS, 8080)), "the API is open to others without being told so")
         check_equal(run(contained("rw", [], ["corrosion", "query", "SELECT 1"])).stdout, "1\n", "the answer of corrosion")
+    opened = ["API__BIND_ADDR=0.0.0.0:8080", "API__AUTHZ__BEARER=sesame"]
+    with _agent(contained("rw", [], [*opened, *process["args"]]), client_of(OWN_ADDRESS), work / "opened.log", status=401):
+        check_equal(run(contained("rw", [], [*opened, "patina", "query", "SELECT 1"])).stdout, "1\n", "the answer to who has the token")
 
     for folder in ("var/lib", "run"):
         (work / folder).mkdir(0o700, parents=True)
@@ -111,13 +116,13 @@ def image(dist: pathlib.Path, work: pathlib.Path) -> None:
 
 
 @contextlib.contextmanager
-def _agent(words: list[str | pathlib.Path], client: Client, log: pathlib.Path) -> Iterator[None]:
-    """Runs from its first answer until SIGTERM, which it must take well."""
+def _agent(words: list[str | pathlib.Path], client: Client, log: pathlib.Path, status: int = 200) -> Iterator[None]:
+    """Runs from its first answer with this status until SIGTERM, which it must take well."""
 
     def answers() -> bool:
         check(process.poll() is None, f"the agent exited {process.returncode}")
         with contextlib.suppress(OSError, http.client.HTTPException):
-            return client.request("GET", "/v1/health").status == 200
+            return client.request("GET", "/v1/health").status == status
         return False
 
     with open(log, "w") as file:

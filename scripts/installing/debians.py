@@ -64,7 +64,7 @@ systemctl disable --now patina
 rm /etc/systemd/system/patina.service /usr/local/bin/patina
 {INSTALL} -o Dpkg::Options::=--force-confold /srv/patina.deb
 journalctl --unit patina | grep "error.*server_key.pem"
-chgrp patina /etc/patina/server_key.pem && chmod g+r /etc/patina/server_key.pem
+chown patina /etc/patina/server_key.pem
 systemctl restart patina
 """
 
@@ -105,6 +105,24 @@ def one_host(debian: Debian, work: pathlib.Path) -> None:
         _check_running(host)
         check_equal(host.shell(f"{PATINA} query 'SELECT text FROM notes'"), "kept", "the row after removal and installation")
         _purge(host, before)
+
+
+def beside_others(debian: Debian, work: pathlib.Path) -> None:
+    """beside Corrosion no agent is started; a purge spares the cluster's authority, and the database of an agent installed by hand"""
+    with booted(1, debian.bare, work) as host:
+        host.put("/srv/patina.deb", debian.program)
+        host.put("/etc/corrosion/config.toml", CORROSION_CONFIGURATION)
+        for step in (f"{INSTALL} /srv/patina.deb", "dpkg --install /srv/patina.deb"):
+            host.shell(step)
+            check_equal([host.unit("UnitFileState"), host.unit("ActiveState")], ["disabled", "inactive"], f"the unit after `{step}`")
+
+        host.shell("systemctl enable --now patina; cd /etc/patina; patina tls ca generate; patina tls server generate 10.0.0.1")
+        host.shell("dpkg --remove patina")
+        host.put("/etc/systemd/system/patina.service", UNIT_BY_HAND)
+        host.shell("dpkg --purge patina; test -s /var/lib/patina/state.db; test -s /etc/patina/server_key.pem; id patina")
+
+        host.shell("rm /etc/systemd/system/patina.service; dpkg --install /srv/patina.deb; dpkg --purge patina; test ! -e /var/lib/patina")
+        check_equal(host.shell("ls /etc/patina").split(), ["ca_cert.pem", "ca_key.pem"], "what a purge leaves")
 
 
 def three_hosts(debian: Debian, work: pathlib.Path) -> None:

@@ -58,7 +58,8 @@ def main() -> int:
     def is_wanted(name: str) -> bool:
         return not arguments.names or any(part in name for part in arguments.names)
 
-    on_hosts = [(number, story) for number in range(debian_release(), 14) for story in (debians.one_host, debians.three_hosts)]
+    stories = (debians.one_host, debians.beside_others, debians.three_hosts)
+    on_hosts = [(number, story) for number in range(debian_release(), 14) for story in stories]
     on_hosts = [(number, story) for number, story in on_hosts if is_wanted(f"debian{number}.{story.__name__}")]
     previous = pathlib.Path(arguments.previous)
     if not previous.is_file() and any(story is debians.three_hosts for _, story in on_hosts):

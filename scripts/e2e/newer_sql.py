@@ -212,6 +212,23 @@ def test_bounds(workspace: Workspace) -> None:
     agent.check_alive("after large calls and damaged JSONB")
 
 
+def test_container_labels(workspace: Workspace) -> None:
+    """JSON with an array for a label, which ends a process with SQLite 3.40, is an error; its likes within strings are none."""
+    agent = Agent(workspace, "agent").start()
+    client = agent.client()
+    harmful, harmless = '{"x":"\\\\",[1,2,"a"] :1}', '{"a":"[::1]:80","b":"\\"]:"}'
+    for call in (
+        "SELECT {} -> 'a'", "SELECT json_extract({}, '$.a')", "SELECT json_type(CAST({} AS BLOB), '$.a')", "SELECT json_set({}, '$.a', 1)",
+        "SELECT json_remove({}, '$.a')", "SELECT json_patch({}, '{{\"a\":1}}')", "SELECT json_patch('{{\"a\":1}}', {})",
+        "SELECT fullkey FROM json_tree({})", "SELECT * FROM json_each({}, '$.a')",
+    ):
+        for text, end in ((harmful, "malformed JSON"), (harmless, '"eoq"')):
+            for statement in (call.format(f"'{text}'"), [call.format("?"), [text]]):
+                answer = client.request("POST", "/v1/queries", json.dumps(statement).encode()).text
+                check(end in answer, f"{statement}: {answer[:300]}")
+    agent.check_alive("after JSON with an array for a label")
+
+
 def test_simulated(workspace: Workspace) -> None:
     """The simulator takes such a schema, and its oracle agrees with the nodes."""
     path = workspace.directory / "newer.toml"

@@ -73,6 +73,7 @@ final class BoundedFunction {
                 try JSONBFunctions.answer(call, arguments, as: .patch, encodes: false)
             }
         }
+        if work == .members, JSONBReaders.areNeeded, arguments.contains(where: { JSONBReaders.refuses($0, call) }) { return }
         if let refusal = refusal(arguments) { return sqlite3_result_error(call, refusal, -1) }
         do throws(StoreError) {
             let statement = try prepared(Int32(arguments.count), for: call)

@@ -71,9 +71,11 @@ enum JSONBFunctions {
 
     /// JSONB as JSON, and every other value as it is.
     static func decode(_ call: OpaquePointer?, _ value: OpaquePointer?) throws(CallFailure) {
+        if JSONBReaders.refuses(value, call) { return }
         guard let bytes = JSONB.bytes(of: value) else { return sqlite3_result_value(call, value) }
         var output = SQLBytes(for: call)
         try JSONBText(bytes: bytes).write(to: &output)
+        if ContainerLabels.occur(in: output.bytes) { throw .malformedJSON }
         output.give(to: call, asText: true)
     }
 
@@ -182,6 +184,7 @@ enum JSONBFunctions {
                     try question.bind(place + 1, .value(argument))
                     continue
                 }
+                if ContainerLabels.occur(in: text.bytes) { throw .malformedJSON }
                 if place == 0 {
                     firstBytes = text.count
                 } else if function == .patch {

@@ -74,15 +74,24 @@ enum JSONBReaders {
     @inline(__always)
     static func isJSONB(_ value: OpaquePointer?) -> Bool { sqlite3_value_type(value) == SQLITE_BLOB && JSONB.bytes(of: value) != nil }
 
+    /// Fails the call when a path through the document would end the process.
+    static func refuses(_ document: OpaquePointer?, _ call: OpaquePointer?) -> Bool {
+        guard !isJSONB(document), ContainerLabels.occur(in: document) else { return false }
+        CallFailure.reporting(to: call) { () throws(CallFailure) in throw .malformedJSON }
+        return true
+    }
+
     /// For those of which only the first argument can be JSONB.
     @inline(__always)
     private static func read(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
+        if count > 1, refuses(arguments?[0], call) { return }
         if let direct = own[place].call, count == 0 || !isJSONB(arguments?[0]) { return direct(call, count, arguments) }
         translate(place, call, SQLArguments(start: arguments, count: Int(count)))
     }
 
     private static func build(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
         let values = SQLArguments(start: arguments, count: Int(count))
+        if count > 1, scalars[place].function.isEdit, refuses(values[0], call) { return }
         if let direct = own[place].call, !values.contains(where: { isJSONB($0) }) { return direct(call, count, arguments) }
         translate(place, call, values)
     }

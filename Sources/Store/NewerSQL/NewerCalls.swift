@@ -134,7 +134,8 @@ struct NewerCalls {
             guard version < 3_045_000, isSchema, arguments.count == 2 else { return nil }
             function = NewerFunctions.validFunction
         case "json_each", "json_tree":
-            guard version < 3_045_000, Self.literal(arguments[0]) == nil else { return nil }
+            let isHarmless = Self.literal(arguments[0]).map { Array($0.utf8).withUnsafeBytes { !ContainerLabels.occur(in: $0) } } ?? false
+            guard version < 3_045_000, !isHarmless else { return nil }
             arguments[0] = "\(NewerFunctions.textFunction)(\(arguments[0]))"
         default:
             let format = function == "strftime" ? 1 : 0

@@ -159,6 +159,7 @@ public final class Store {
         clock = HybridClock()
         context.schemaChanged(catalog)
         showNextVersion()
+        if !options.tombstoneRules.isEmpty { maintenance.openedAt = options.wallClock() }
         guard !isEmpty else {
             upkeepState = .nothing
             return

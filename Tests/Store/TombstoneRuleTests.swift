@@ -114,6 +114,35 @@ struct TombstoneRuleTests {
         }
     }
 
+    @Test("tombstone rules: a store that was cut off for less than the retention loses no new row")
+    func cutOff() throws {
+        let cluster = try Cluster(2)
+        try insertAndDelete(cluster)
+        cluster.wait(hours: 3)
+        let away = try cluster[1].run("INSERT INTO short VALUES ('tmp-9', 1)", "INSERT INTO kept VALUES ('with it', 1)").chunks
+        cluster.wait(hours: 8)
+        #expect(try collect(cluster[0]) == [1, 1, 1])
+        #expect(refusals(cluster[0], away) == [])
+        #expect(try cluster[0].text("SELECT id FROM short UNION ALL SELECT id FROM kept") == ["tmp-9", "with it"])
+    }
+
+    @Test("tombstone rules: a new rule forgets nothing for one retention, in which hosts without it are heard as always")
+    func rollOut() throws {
+        let (cluster, plain) = (try Cluster(1), try Cluster(2, []))
+        try insertAndDelete(cluster)
+        cluster.wait(hours: 101)
+        // As after a start with the rules, where there were none.
+        cluster[0].maintenance.openedAt = cluster.harness.clock.nanoseconds
+        #expect(try collect(cluster[0]) == [3, 1, 1])
+        // Nothing is left of the insertion when sync brings the row.
+        _ = try plain[1].run("INSERT INTO short VALUES ('tmp-9', 1)")
+        #expect(try refusals(cluster[0], plain[1].run("UPDATE short SET v = 2").chunks) == [])
+        // The next start does not begin the time anew.
+        cluster.wait(hours: 11)
+        cluster[0].maintenance.openedAt = cluster.harness.clock.nanoseconds
+        #expect(try collect(cluster[0]) == [1, 1, 1])
+    }
+
     @Test("tombstone rules: only their tables pay for a mark of each insertion")
     func marks() throws {
         let cluster = try Cluster(2)
@@ -221,7 +250,7 @@ struct TombstoneRuleTests {
         try insertAndDelete(cluster)
         cluster.wait(hours: 11)
         try collect(cluster[1])
-        try #require(cluster[1].catalog.table(named: "short")).retention = TableRetention(duration: .seconds(1_000 * 3_600), isByRule: true)
+        try #require(cluster[1].catalog.table(named: "short")).retention = TableRetention(duration: .seconds(1_000 * 3_600))
         try cluster.write(0, "INSERT INTO short VALUES ('tmp-9', 1)")
         #expect(try cluster[1].text("SELECT id FROM short") == ["tmp-9"])
     }

@@ -22,6 +22,8 @@ struct MaintenanceCursor {
     var tombstones: TombstonePass?
     /// How many versions were missing when the last of these began; the greatest number when none was.
     var missingVersions = UInt64.max
+    /// When a store with rules was opened, in nanoseconds since 1970.
+    var openedAt: Int64 = 0
     /// The version behind which key lists have not been looked at, and how many rows of the next one have been.
     var version: (id: Int64, rows: Int) = (-1, 0)
 }

@@ -49,13 +49,28 @@ extension Store {
         return pass
     }
 
+    /// When the store was first opened with a rule for this table, in nanoseconds since 1970.
+    private func beginningOfRule(of table: Table) throws(StoreError) -> Int64 {
+        let key = CollectedTombstones.key(table, "since")
+        if let stored = try Bookkeeping.readMeta(connection, key) { return stored }
+        let since = maintenance.openedAt
+        try write { () throws(StoreError) in
+            context.setCapturing(false)
+            try Bookkeeping.writeMeta(connection, key, since)
+            context.setCapturing(true)
+        }
+        return since
+    }
+
     /// Returns how many tombstones it looked at: fewer than `limit` when the table is through.
     private func collect(_ table: Table, _ retention: TableRetention, _ pass: inout TombstonePass, limit: Int) throws(StoreError) -> Int {
         // Before there is a tombstone, so that a mistake is told early.
         let isChosen = try retention.filter?.chooser(connection)
         let allowance = (retention.isByRule ? options.tombstonesPerPass ?? .max : .max) - pass.place.removed
-        guard table.mayHaveTombstones, allowance > 0 else { return 0 }
         let window = TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: options.wallClock()))
+        // Hosts get a rule one by one. Those without it mark no insertions, so their writes may be refused once something is forgotten.
+        if retention.isByRule, try beginningOfRule(of: table) >= window.wall - window.retention { return 0 }
+        guard table.mayHaveTombstones, allowance > 0 else { return 0 }
         let statement = try connection.prepareUncached(
             """
             SELECT t.key, t.length, v.timestamp, t.site, t.version FROM \(quoted(table.tombstoneTable)) AS t

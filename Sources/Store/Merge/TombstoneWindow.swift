@@ -61,6 +61,8 @@ struct TombstoneWindow {
             verdict = .mergeWithoutTombstone
         }
         guard row.causalLength < collected.length else { return verdict }
+        // Corrosion's rules are for keys that are used once: an insertion after all that was forgotten is of a new row, however late.
+        if table.retention?.isByRule == true, row.sentinel != nil, written > collected.newest { return verdict }
         // What was forgotten under a shorter retention is younger than this one allows, and must not make all that is new seem late.
         if isAnotherLife, written <= collected.newest + reach, written < wall - reach || written <= collected.newest {
             return .refuse(

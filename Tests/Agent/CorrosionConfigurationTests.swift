@@ -1,3 +1,4 @@
+import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -91,6 +92,8 @@ struct CorrosionConfigurationTests {
         arguments: [
             "broadcast = 'loud'", "[gossip.broadcast.plumtree.eager_ratios]\nnear-pct = 50\nmid-pct = 50\nfar-pct = 50",
             "[telemetry]\nopen-telemetry = 'from_env'", "[api.pg]\nreadonly = true", "[[api.pg]]\nreadonly = true", "[reaper.tables.t]",
+            "client_addr = '10.0.0.1:x'", "[reaper]\ncheck_interval = '1h'", "[reaper.tables]\nt = '7d'",
+            "[perf]\nmax_sync_backoff = '15s'",
         ])
     func refusals(lines: String) throws {
         #expect(try parse(lines).warnings.count == 1)
@@ -138,6 +141,10 @@ struct CorrosionConfigurationTests {
             makeFile("\(directory)/file", [])
             let closed = UsualAdminSocket(usual: "\(directory)/file/corrosion/admin.sock", database: database)
             #expect(closed.toListen == beside)
+            // Nobody's link counts: it may lead to any agent.
+            try #require(symlink("\(directory)/file", beside) == 0)
+            #expect(open.toListen == open.usual && open.toAsk == open.usual)
+            unlink(beside)
             makeFile(beside, [])
             #expect([closed.toAsk, open.toAsk, open.toListen] == [beside, beside, beside])
             let file = "\(directory)/config.toml"

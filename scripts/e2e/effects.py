@@ -7,7 +7,7 @@ import socketserver
 import struct
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from expectations import Cluster
 from harness import Agent, check, check_equal, free_ports, wait_until
@@ -29,6 +29,16 @@ def insert(agent: Agent, *keys: str) -> None:
 def stop(*agents: Agent) -> None:
     for agent in agents:
         check_equal(agent.terminate()[0], 0, f"exit code of {agent.name}")
+
+
+def reads(key: str, mistake: str) -> Callable[[Cluster], None]:
+    """A key that earlier versions passed over is read, and a mistake in it does not keep the agent from starting."""
+    def verify(cluster: Cluster) -> None:
+        section, _, name = key.partition(".")
+        agent = cluster.lone(lines=f"[{section}]\n{name} = {mistake}").start()
+        stop(agent)
+        check(f"{key} is ignored" in agent.log_text(), f"no warning of {key}")
+    return verify
 
 
 def calls_from_client_address(cluster: Cluster) -> None:

@@ -14,7 +14,7 @@ struct ConfigurationReader {
     func string(_ key: String) throws(ConfigurationError) -> String? {
         guard let value = value(key) else { return nil }
         // A token has to be what was written, and 1_000 or 1.50 would not be. Corrosion's clients have been given what comes of it.
-        let isExact = dialect == .patina && GuardKeys.isSecret(key)
+        let isExact = GuardKeys.isSecret(key) && (dialect == .patina || key == "api.consul.token")
         guard let text = isExact ? value.writtenText : value.asText else { throw invalid(key, value, "a text in quotes") }
         guard !text.isEmpty else { throw invalid(key, value, "a text that is not empty") }
         return text

@@ -39,6 +39,9 @@ public enum Settings {
         }.map(\.heading)
     }
 
+    /// Keys with which earlier versions started whatever they said. A mistake in one is warned of; it ends only who is called as Corrosion.
+    static let lenient = Set((reaper + syncPauses).map(\.key) + ["gossip.client_addr"])
+
     private static let database: [Setting] = [
         Setting(
             "db.path", required: true, "\"/var/lib/patina/state.db\"",

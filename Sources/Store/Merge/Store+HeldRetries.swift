@@ -145,6 +145,7 @@ extension Store {
                 for row in rows { try batch.retry(row) }
                 context.setCapturing(true)
             }
+            if catalog.isSearchDue { (upkeepState.mayHaveCleanup, catalog.isSearchDue) = (true, false) }
             return cursor
         }
         let statement = try connection.statement(
@@ -185,7 +186,8 @@ extension ApplyBatch {
             var assembled = AssembledVersion()
             try assembled.add(kept.changeset, of: id, catalog: store.catalog, isWhole: false)
             guard let row = assembled.rows.first else { return try inStore { () throws(StoreError) in try rows.drop(kept) } }
-            guard !row.key.isEmpty else {
+            // An earlier build has held the deletions that have a hash alone.
+            guard !row.key.isEmpty || (row.change.causalLength & 1 == 0 && HashedKey.isOne(row.change.key)) else {
                 // No table can ever have it. Earlier builds wrote such keys for rows whose key stood behind a virtual column, which their
                 // writers send again.
                 if KeyFit.hasNull(row.change.key) { try inStore { () throws(StoreError) in try rows.drop(kept) } }

@@ -30,6 +30,10 @@ struct ExistingDatabase {
         origin = try DatabaseOrigin(connection)
         guard origin == .corrosion, options.takesOverCorrosion else { return }
         try checkEncoding()
+        if let reason = try CorrosionImport.whyRowsAlone(connection, path: path) {
+            notes.append("\(path) is a database of Corrosion whose history cannot be kept, nor a way back: \(reason)")
+            return
+        }
         _ = try CorrosionImport.takeOver(connection, path: path, options.takeOver ?? TakeOverSettings())
         origin = .patina
         notes.append(

@@ -8,6 +8,8 @@ import pathlib
 import re
 import shutil
 import sqlite3
+import subprocess
+import sys
 
 import crsqlite_files
 from crsqlite_files import TABLES, editing, to_second_layout, unpack
@@ -247,10 +249,18 @@ def test_refusals(workspace: Workspace) -> None:
         check(host.database.read_bytes() == before and left == {"patina.db"}, f"after {change} something was changed: {left}")
 
     unpack("c", host.database)
-    with contextlib.closing(sqlite3.connect(host.database)) as corrosion:
-        corrosion.execute("SELECT * FROM flags").fetchall()
+    # Corrosion is known by its name, also behind a reader that was there first.
+    holding = (
+        "import sqlite3, sys, time; open('/proc/self/comm', 'w').write('corrosion'); held = sqlite3.connect(sys.argv[1]); "
+        "print(held.execute('SELECT * FROM flags').fetchall(), flush=True); time.sleep(600)")
+    with contextlib.closing(sqlite3.connect(host.database)) as reader:
+        reader.execute("SELECT * FROM flags").fetchall()
+        corrosion = workspace.spawn([sys.executable, "-c", holding, host.database], stdout=subprocess.PIPE)
+        corrosion.stdout.readline()
         host.cli("import", "corrosion", host.database, "--dry-run")
-        check(f"pid {os.getpid()}" in host.cli("agent", expect=1).stderr, "a database that is in use is refused")
+        check(f"pid {corrosion.pid}" in host.cli("agent", expect=1).stderr, "a database that Corrosion has open is refused")
+        corrosion.kill()
+        corrosion.communicate()
     # What a take-over leaves that was cut off is no obstacle, and nothing that was kept is lost.
     for suffix in (".importing", ".importing-wal", ".corrosion.partial", ".corrosion"):
         pathlib.Path(f"{host.database}{suffix}").write_text("left behind")
@@ -260,3 +270,28 @@ def test_refusals(workspace: Workspace) -> None:
     check_equal((host.directory / "patina.db.corrosion.saved-1").read_text(), "left behind", "what had that name")
     check_equal([*host.directory.glob("*.importing*"), *host.directory.glob("*.partial*")], [], "files of the work")
     stop_and_check([host.start()])
+
+
+def test_still_opened(workspace: Workspace) -> None:
+    """A reader, a table that cannot be replicated and is not declared, and an old cr-sqlite keep no agent from starting."""
+    host, old = (Agent(workspace, name, schema=crsqlite_files.schema()) for name in ("host", "old"))
+    with editing(unpack("c", host.database)) as connection:
+        connection.executescript("""
+            CREATE TABLE former (name TEXT NOT NULL COLLATE NOCASE PRIMARY KEY);
+            CREATE TABLE former__crsql_clock (key);
+            INSERT INTO former VALUES ('kept')""")
+    site = site_of(host.database)
+    with contextlib.closing(sqlite3.connect(host.database)) as reader:
+        reader.execute("SELECT * FROM flags").fetchall()
+        client = host.start().client()
+        check_equal(client.scalar("SELECT hex(crsql_site_id())"), site.hex().upper(), "the actor")
+        client.execute("INSERT INTO flags VALUES ('seen')")
+        check_equal(reader.execute("SELECT * FROM flags, former WHERE flags.name = 'seen'").fetchall(), [("seen", "kept")], "the reader")
+
+    with editing(unpack("c", old.database)) as connection:
+        connection.execute("UPDATE crsql_master SET value = 150000 WHERE key = 'crsqlite_version'")
+    rows = rows_of(old)
+    check("takes the rows alone" in old.cli("import", "corrosion", old.database, "--dry-run", expect=1).stderr, "the dry run warns")
+    check_equal(rows_of(old.start()), rows, "the rows")
+    check("history cannot be kept" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
+    stop_and_check([host, old])

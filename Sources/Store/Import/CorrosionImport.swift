@@ -48,11 +48,12 @@ package enum CorrosionImport {
             connection.leaveLog()
             return try takeOver(connection, path: source, settings)
         }
+        removeWork(of: database)
         let pace = TakeOverPace(settings.tell)
         let survey = try CorrosionSurvey(original, path: source, settings, pace)
         try announce(survey, to: database, settings)
         let copy = workingPath(of: database)
-        defer { removeWork(copy) }
+        defer { removeWork(of: database) }
         try convert(original, survey, into: copy, pace)
         try checkFree(database)
         // A log without its database is of some other database.
@@ -61,22 +62,38 @@ package enum CorrosionImport {
         return survey
     }
 
+    /// Why an agent cannot keep the history of a database, which it then takes as a plain one; nil when nothing says so.
+    static func whyRowsAlone(_ connection: Connection, path: String) throws(StoreError) -> String? {
+        try checkStopped(connection, path)
+        if try CorrosionLayout.isTooOld(connection) { return "its cr-sqlite is older than 0.16" }
+        removeWork(of: path)
+        // Whoever has begun a take-over with the history counts on that.
+        guard CopyFile.size(keptPath(of: path)) == nil else { return nil }
+        let bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
+        let (needed, free) = (CorrosionSurvey.bytesNeeded(for: bytes), try freeBytes(beside: path))
+        return free < needed ? "that needs \(needed) bytes beside it, and \(free) are free" : nil
+    }
+
     /// Takes the database of a connection over where it is, which keeps its owner, its rights and its links.
     static func takeOver(_ connection: Connection, path: String, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
         let pace = TakeOverPace(settings.tell)
-        try checkAlone(connection, path)
+        try checkStopped(connection, path)
+        removeWork(of: path)
+        let state = try connection.integer("PRAGMA data_version")
         let survey = try CorrosionSurvey(connection, path: path, settings, pace)
         try announce(survey, to: path, settings)
         let (copy, kept) = (workingPath(of: path), keptPath(of: path))
         settings.tell("Corrosion cannot open the file afterwards; what it is now is kept as \(kept)")
-        let partial = kept + ".partial"
-        defer {
-            removeWork(copy)
-            CopyFile.remove(partial)
-        }
+        let partial = partialPath(of: path)
+        defer { removeWork(of: path) }
         try convert(connection, survey, into: copy, pace)
         try copyPages(of: connection, to: partial, like: path, pace)
-        try checkAlone(connection, path)
+        try checkStopped(connection, path)
+        guard try connection.integer("PRAGMA data_version") == state else {
+            throw .busy(
+                message: "\(path): another process wrote this database of Corrosion while it was being taken over; nothing was changed. "
+                    + "Stop Corrosion and whatever else writes the file")
+        }
         // That of an earlier take-over, or of one that was cut off just here: which, only its owner knows.
         if CopyFile.size(kept) != nil { try rename(kept, to: KeptFiles.freeName(kept)) }
         try rename(partial, to: kept)
@@ -97,17 +114,22 @@ package enum CorrosionImport {
         for sentence in survey.sentences { settings.tell(sentence) }
     }
 
-    private static func checkRoom(for survey: CorrosionSurvey, beside database: String) throws(StoreError) {
+    private static func freeBytes(beside database: String) throws(StoreError) -> Int64 {
         var status = statvfs()
         let folder = CopyFile.directory(of: database)
         guard statvfs(folder, &status) == 0 else {
             throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(folder).description, sql: nil)
         }
-        let free = Int64(clamping: status.f_bavail) * Int64(clamping: status.f_frsize)
+        return Int64(clamping: status.f_bavail) * Int64(clamping: status.f_frsize)
+    }
+
+    private static func checkRoom(for survey: CorrosionSurvey, beside database: String) throws(StoreError) {
+        let (free, folder) = (try freeBytes(beside: database), CopyFile.directory(of: database))
         guard free >= survey.bytesNeeded else {
             throw .tooLarge(
-                message: "\(survey.path): to take this database of Corrosion over needs \(survey.bytesNeeded) bytes in \(folder), where "
-                    + "\(free) are free; nothing was changed. Make room, or import it to another disk: patina import corrosion")
+                message: "\(survey.path): to take this database of Corrosion over with its history needs \(survey.bytesNeeded) bytes in "
+                    + "\(folder), where \(free) are free; nothing was changed. Make room, or import it to another disk: patina import "
+                    + "corrosion. An agent that finds too little room takes the rows alone, and keeps no way back")
         }
     }
 
@@ -133,9 +155,14 @@ package enum CorrosionImport {
 
     private static func workingPath(of database: String) -> String { database + ".importing" }
 
-    private static func removeWork(_ copy: String) {
+    private static func partialPath(of database: String) -> String { keptPath(of: database) + ".partial" }
+
+    /// Before the room is measured, too: a try that was cut off has left its files in just that room.
+    private static func removeWork(of database: String) {
+        let copy = workingPath(of: database)
         CopyFile.remove(copy)
         unlink(copy + ".lock")
+        CopyFile.remove(partialPath(of: database))
     }
 
     private static func rename(_ path: String, to name: String) throws(StoreError) {
@@ -149,21 +176,12 @@ package enum CorrosionImport {
         throw .busy(message: "\(database): there is a database already; move it away, or name another one with --db-path")
     }
 
-    /// Corrosion would lose its tables while it runs, and cannot be told from a program that only reads.
-    private static func checkAlone(_ connection: Connection, _ path: String) throws(StoreError) {
-        guard let process = connection.databaseDescriptor.flatMap(otherUser) else { return }
+    /// Corrosion would lose its tables while it runs. Programs that only read may stay.
+    private static func checkStopped(_ connection: Connection, _ path: String) throws(StoreError) {
+        guard let process = connection.databaseDescriptor.flatMap(OtherUsers.corrosion(of:)) else { return }
         throw .busy(
-            message: "\(path): this database of Corrosion is not taken over while another process has it open"
-                + "\(process > 0 ? " (pid \(process))" : ""); nothing was changed. Stop Corrosion and whatever reads the file"
-        )
-    }
-
-    /// A process that holds SQLite's shared lock, as each does for as long as it has a database with a log open; 0 for one of another
-    /// container.
-    private static func otherUser(_ descriptor: CInt) -> pid_t? {
-        // SHARED_FIRST and SHARED_SIZE of SQLite's file format.
-        var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 0x4000_0002, l_len: 510, l_pid: 0)
-        return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK) ? lock.l_pid : nil
+            message: "\(path): this database is not taken over while Corrosion has it open (pid \(process)); nothing was changed. "
+                + "Stop Corrosion")
     }
 
     /// Opens a database of Corrosion so that no file is made or written. An ordinary reader would make the log and rebuild its index.
@@ -174,7 +192,7 @@ package enum CorrosionImport {
         }
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: CopyFile.failure(path).description, sql: nil) }
-        let isInUse = otherUser(descriptor) != nil
+        let isInUse = OtherUsers.first(of: descriptor) != nil
         close(descriptor)
         let connection: Connection
         if isInUse || CopyFile.size(path + "-journal") ?? 0 > 0 {

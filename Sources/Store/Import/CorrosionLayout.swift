@@ -36,6 +36,8 @@ struct CorrosionLayout {
     /// Clocks name the versions of their writers. Before Fly.io's 0.17 each node numbered what it merged anew.
     private(set) var hasVersions = false
     private(set) var tables: [Replicated] = []
+    /// Those that cr-sqlite replicates and Patina cannot.
+    private(set) var unfit: [(name: String, refusal: StoreError)] = []
     /// Nil in a backup of Corrosion.
     private(set) var own: ActorID?
     /// All that `crsql_site_id` has, in its order.
@@ -47,6 +49,9 @@ struct CorrosionLayout {
         listing = try SchemaListing(connection)
         try expect("crsql_master", ["key", "value"])
         try expect("crsql_site_id", ["site_id", "ordinal"])
+        guard try !Self.isTooOld(connection) else {
+            throw refusal("the clocks of cr-sqlite before 0.16 are not read. An agent takes the rows alone, and keeps no way back")
+        }
         let written = try setting("crsqlite_version")
         guard let number = written.flatMap({ Int64($0) }), number >= 0 else {
             throw unknown("crsqlite_version in crsql_master is \(written ?? "missing")")
@@ -58,7 +63,13 @@ struct CorrosionLayout {
         writeVersion = known
         hasVersions = try has("__corro_bookkeeping") ? false : has("crsql_db_versions")
         try readActors()
-        for shape in try replicatedShapes() { tables.append(Replicated(declaration: try declare(shape), clocks: try clocks(of: shape))) }
+        for shape in try replicatedShapes() { try add(shape) }
+    }
+
+    /// Whether a database is of a release before those whose tables are known.
+    static func isTooOld(_ connection: Connection) throws(StoreError) -> Bool {
+        let release = "SELECT coalesce(max(CAST(value AS INTEGER)), 0) FROM crsql_master WHERE key = 'crsqlite_version'"
+        return try connection.integer(release) < releases.lowerBound
     }
 
     func has(_ table: String) throws(StoreError) -> Bool { try listing.shape(of: table) != nil }
@@ -112,14 +123,17 @@ struct CorrosionLayout {
         return shapes
     }
 
-    /// The table as a schema file would declare it, which it has to be fit for.
-    private func declare(_ shape: TableShape) throws(StoreError) -> SchemaScript.Declaration {
+    /// Judges the table as if a schema file declared it.
+    private mutating func add(_ shape: TableShape) throws(StoreError) {
         let text = ([shape.sql] + shape.createdIndexes.compactMap(\.sql)).joined(separator: "\n;")
         let script = try SchemaScript.judge([SchemaFile(path: "the definition of \(shape.name)", text: text)])
         guard script.refusal == nil, let declaration = script.tables.first else {
-            throw refusal("table '\(shape.name)' cannot be replicated as it is\n\(script.refusal?.description ?? text)")
+            let reason = refusal("table '\(shape.name)' cannot be replicated as it is\n\(script.refusal?.description ?? text)")
+            unfit.append((name: shape.name, refusal: reason))
+            return
         }
-        return declaration
+        let found = try clocks(of: shape)
+        tables.append(Replicated(declaration: declaration, clocks: found))
     }
 
     private func clocks(of shape: TableShape) throws(StoreError) -> Replicated.Clocks {

@@ -33,10 +33,14 @@ package struct CorrosionSurvey: Sendable {
     package private(set) var missingVersions: UInt64 = 0
     package let partialVersions: Int
     package let members: Int
+    /// Tables that cannot be replicated and that no schema file declares: their rows stay, for this host alone.
+    package let leftTables: [String]
     package let clusterID: UInt16?
 
     /// Free bytes that the work needs beside the database: for a copy to work in and its log, then for the copy that is kept.
-    package var bytesNeeded: Int64 { 2 * bytes }
+    package var bytesNeeded: Int64 { Self.bytesNeeded(for: bytes) }
+
+    static func bytesNeeded(for bytes: Int64) -> Int64 { 2 * bytes }
 
     /// - Throws: `StoreError.corrupt` with why the database is not taken over; the errors of a schema that does not fit its tables.
     init(_ connection: Connection, path: String, _ settings: TakeOverSettings, _ pace: TakeOverPace) throws(StoreError) {
@@ -49,8 +53,14 @@ package struct CorrosionSurvey: Sendable {
         (release, layout, actor, keepsVersions) = (found.release, found.writeVersion == 3 ? 2 : 1, found.own, found.hasVersions)
         isUnclean = CopyFile.size(path + "-wal") ?? 0 > 0
         (partialVersions, members, clusterID) = (books.partialVersions, books.members.count, books.clusterID)
+        leftTables = found.unfit.map { $0.name }
+        let wanted = try SchemaScript(settings.schema).tables
+        // Without schema files nobody can tell that a table is not wanted.
+        for unfit in found.unfit {
+            if wanted.isEmpty || wanted.contains(where: { folded($0.shape.name) == folded(unfit.name) }) { throw unfit.refusal }
+        }
         // Or else the agent would take the database over, and then not start.
-        for declared in try SchemaScript(settings.schema).tables {
+        for declared in wanted {
             guard let present = found.tables.first(where: { folded($0.shape.name) == folded(declared.shape.name) }) else { continue }
             _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
         }
@@ -83,6 +93,7 @@ package struct CorrosionSurvey: Sendable {
             if table.clocksWithoutRow > 0 { line += "; clocks without a row, which are left out: \(table.clocksWithoutRow)" }
             lines.append(line)
         }
+        for name in leftTables { lines.append("table \(name) cannot be replicated and is not declared: its rows stay, at this host alone") }
         lines.append(
             actor.map { "the node stays the actor \($0)" } ?? "it is a backup without an actor of its own: the node takes a new one")
         if keepsVersions {

@@ -82,7 +82,9 @@ extension Store {
             table: 0, key: packed, causalLength: tombstone.causalLength,
             sentinel: RowChange.Sentinel(columnVersion: tombstone.causalLength, sequence: origin.sequence), cells: [])
         var merger = RowMerger(catalog: catalog, clocks: clocks, site: origin.site, version: origin.version)
-        merger.window = tombstoneWindow(written: stored.timestamp)
+        if options.forgetsDeletions {
+            merger.times = TombstoneWindow.Times(wall: options.wallClock(), written: stored.timestamp.unixNanoseconds)
+        }
         try merger.mergeRow(deletion, table, key, nil)
         try clocks.deleteTombstone(table, standIn, 0..<standIn.count)
         guard !merger.keys.isEmpty else { return }

@@ -88,6 +88,7 @@ def test_set_id_and_files(workspace: Workspace) -> None:
     as_corrosion(workspace, agent).cli("backup", seed)
     agent.patina = workspace.patina
     check_equal((restarted("cluster_id = 9"), stored_id(agent)), (9, []), "with another id in the file")
+    check("was of cluster 7, and is of 9" in agent.log_text(), f"the log does not say that the id is overruled\n{agent.log_end()}")
 
     with contextlib.closing(sqlite3.connect(seed, isolation_level=None)) as connection:
         connection.execute("INSERT OR REPLACE INTO __corro_state (key, value) VALUES ('cluster_id', 11)")

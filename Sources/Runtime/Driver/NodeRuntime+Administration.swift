@@ -100,7 +100,9 @@ extension WriterThread {
     /// The cluster in which the node starts. The log says so where that is not what the configuration has.
     func cluster(configured: UInt16, logger: Logger) async throws(StoreError) -> UInt16 {
         let cluster = try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-            try store.cluster(configured: configured)
+            try store.cluster(configured: configured) { chosen in
+                logger.warning("this database was of cluster \(chosen), and is of \(configured) from now on, as gossip.cluster_id says")
+            }
         }
         if cluster != configured {
             let words = "the cluster is the one that was set for this database"

@@ -107,6 +107,7 @@ package final class CopySource {
             return try sum.step() ? UInt64(clamping: sum.integer(0)) : 0
         }
         for range in ids.ranges { facts.wantedCells += try cells(range) }
+        // unordered: a sum
         for (id, count) in parts { facts.wantedCells += min(count, try cells(id...id)) }
         facts.allCells = try cells(0...UInt64(Int64.max))
         return facts

@@ -73,8 +73,10 @@ struct ClusterChoice: Equatable {
 extension Store {
     /// The cluster in which a node starts: the one that was chosen last, by `choose(cluster:configured:)` or by a change of `configured`.
     ///
-    /// - Parameter configured: what the configuration says; 0, which is also what a missing key means, overrides nothing.
-    package func cluster(configured: UInt16) throws(StoreError) -> UInt16 {
+    /// - Parameters:
+    ///   - configured: what the configuration says; 0, which is also what a missing key means, overrides nothing.
+    ///   - overruled: is told the cluster that was chosen, where that no longer holds.
+    package func cluster(configured: UInt16, overruled: (UInt16) -> Void = { _ in }) throws(StoreError) -> UInt16 {
         try checkUsable()
         if try ClusterChoice.hasCorrosionTable(connection) {
             // A database of Corrosion keeps its tables until all of it is taken over.
@@ -91,6 +93,7 @@ extension Store {
         guard choice.configured != configured else { return choice.cluster }
         let holds = configured == 0 || configured == choice.cluster
         try keep(choice: holds ? ClusterChoice(cluster: choice.cluster, configured: configured) : nil)
+        if !holds { overruled(choice.cluster) }
         return holds ? choice.cluster : configured
     }
 

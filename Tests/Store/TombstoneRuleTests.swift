@@ -140,6 +140,8 @@ struct TombstoneRuleTests {
         // The next start does not begin the time anew.
         cluster.wait(hours: 11)
         cluster[0].maintenance.openedAt = cluster.harness.clock.nanoseconds
+        // The insertion is missing: the first pass takes the store for one that catches up, the second sees that the gap stays.
+        #expect(try collect(cluster[0]) == [3, 1, 1])
         #expect(try collect(cluster[0]) == [1, 1, 1])
     }
 

@@ -115,7 +115,8 @@ struct StatementMaker {
         .text("0x10"), .text("abc"), .text("2024-01-02"), .text("1e400"), .text("inf"), .text("-"), .text(".5"), .text("5."), .text("+5"),
         .text("9223372036854775808"), .text("not json"), .text("{\"type\":\"a\"}"), .text("é\u{FFFF}"), .text([0x61, 0, 0x62]),
         .text([0xFF, 0x41]),
-        .blob([]), .blob([0]), .blob([0x37]), .text(Array(repeating: 0x7A, count: 50)),
+        // A single zero is JSONB, which a store reads and a plain SQLite before 3.45 does not.
+        .blob([]), .blob([0, 0]), .blob([0x37]), .text(Array(repeating: 0x7A, count: 50)),
     ]
 
     private mutating func value(_ column: TableDefinition.Column) -> Value {

@@ -39,6 +39,13 @@ def flood_stream_0(agent):
             connection.sendall(frame)
 
 
+def test_very_few_descriptors(workspace):
+    """An agent that may have 64 descriptors answers."""
+    agent = Agent(workspace, "agent")
+    agent.prefix = ["prlimit", "--nofile=64:64"]
+    check(agent.start().client().scalar("SELECT 1") == 1, "a query is answered")
+
+
 def test_everything_at_once(workspace):
     """Clients that never read, floods, huge values, sorts, endless statements and no descriptors: others are served, memory is bounded."""
     agent = Agent(workspace, "agent", lines="[perf]\nsql_tx_timeout = 5\n")

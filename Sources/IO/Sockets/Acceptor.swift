@@ -41,7 +41,8 @@ public final class Acceptor {
         self.connected = connected
         self.troubled = troubled
         reserve = Self.takeReserve()
-        ceiling = CInt(clamping: OpenFiles.limit - OpenFiles.spared)
+        // An idle agent holds more than 40, which under a very low limit is all that is not spared.
+        ceiling = CInt(clamping: max(OpenFiles.limit - OpenFiles.spared, min(64, OpenFiles.limit - 8)))
         watch = try loop.watch(descriptor, for: .readable) { [self] _ in accept() }
     }
 

@@ -13,6 +13,8 @@ public enum DatabaseCheck {
         /// The highest version of the database's own actor.
         public var head: UInt64
         public var tables: Int
+        /// A backup has no identity: its actor is all zeros, and its generation and head are 0.
+        public var isBackup = false
     }
 
     /// Checks the file.
@@ -24,7 +26,7 @@ public enum DatabaseCheck {
         path: String, progress: @escaping (_ what: String, _ rows: Int64) -> Void = { _, _ in }
     ) throws(StoreError) -> Outcome {
         let path = DatabaseFiles.resolved(path)
-        guard access(path, F_OK) == 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): there is no such file", sql: nil) }
+        if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): \(reason)", sql: nil) }
         // Kept until the end: nobody may begin to write meanwhile.
         let lock = try DatabaseLock(existing: path)
         defer { withExtendedLifetime(lock) {} }
@@ -46,17 +48,19 @@ public enum DatabaseCheck {
         guard isOurs else { throw .corrupt(message: "\(path): this is a SQLite database, but none of Patina's") }
         try DatabaseFormat.bridge(connection)
         try connection.execute("PRAGMA query_only = ON")
-        guard let site = try Bookkeeping.readMeta(connection, "site"),
-            let generation = try Bookkeeping.readMeta(connection, "generation")
-        else { throw .corrupt(message: "\(path): the database has lost its identity (a row of __patina_meta is missing)") }
+        let site = try Bookkeeping.readMeta(connection, "site")
+        let isCopy = try Bookkeeping.readMeta(connection, CopyIdentity.copyKey) != nil
+        guard site != nil || isCopy, let generation = try Bookkeeping.readMeta(connection, "generation") else {
+            throw .corrupt(message: "\(path): the database has lost its identity (a row of __patina_meta is missing)")
+        }
         let sites = SiteTable()
         try sites.reload(connection)
-        guard site >= 0, site < Int64(sites.count) else {
+        if let site, site < 0 || site >= Int64(sites.count) {
             throw .corrupt(message: "\(path): the database's own actor is not among its sites")
         }
         let catalog = try Catalog.load(from: connection)
         let ledger = try VersionLedger(connection, sites)
-        let actor = sites.actors[Int(site)]
+        let actor = site.map { sites.actors[Int($0)] } ?? ActorID(high: 0, low: 0)
         let database = CheckedDatabase(
             connection: connection, catalog: catalog, sites: sites, overlay: ClockOverlay(), ledger: ledger,
             waiting: try SchemaBookkeeping.readWaitingTotals(connection))
@@ -64,7 +68,7 @@ public enum DatabaseCheck {
         var verifier = Verifier(database, progress: progress)
         var outcome = Outcome(
             violations: [], actor: actor, generation: UInt64(clamping: generation), head: ledger.head(of: actor),
-            tables: catalog.tables.count)
+            tables: catalog.tables.count, isBackup: site == nil)
         do throws(StoreError) {
             try verifier.run()
             outcome.violations = verifier.violations
@@ -75,7 +79,7 @@ public enum DatabaseCheck {
         }
         if let damage = try logDamage(path, connection) { outcome.violations.insert(damage.description, at: 0) }
         outcome.violations += try rangeViolations(connection, sites)
-        outcome.violations += try reservationViolations(path, outcome)
+        if !outcome.isBackup { outcome.violations += try reservationViolations(path, outcome) }
         return outcome
     }
 

@@ -99,7 +99,7 @@ public enum DatabaseLook {
     }
 
     static func open(_ path: String) throws(StoreError) -> Connection {
-        guard access(path, F_OK) == 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): there is no such file", sql: nil) }
+        if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: "\(path): \(reason)", sql: nil) }
         var log = stat()
         // Without a log the file is all there is, and reading it leaves nothing beside it.
         let hasLog = stat(path + "-wal", &log) == 0 && log.st_size > 0

@@ -186,7 +186,9 @@ extension RestoreCommand {
         }
         let age = Duration.nanoseconds(max(0, systemWallClock() - newest))
         guard age > retention / 2 else { return nil }
-        return "warning: the newest transaction in the backup is \(age.components.seconds / 3_600) hours old, which is more than half of "
+        let seconds = age.components.seconds
+        let words = seconds < 7_200 ? "\(seconds) seconds" : "\(seconds / 3_600) hours"
+        return "warning: the newest transaction in the backup is \(words) old, which is more than half of "
             + "\(key): rows that were deleted since may stay on this node alone. Unless all nodes go back to this "
             + "backup, move \(database) away and let this node join with an empty one"
     }

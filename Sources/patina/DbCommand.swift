@@ -49,12 +49,14 @@ struct DbCheck: ParsableCommand {
             throw Failure("\(error)", code: 2)
         }
         format.print(report: [
-            ("actor", .string("\(outcome.actor)")), ("file", .string(file)), ("generation", .unsigned(outcome.generation)),
+            ("actor", outcome.isBackup ? .null : .string("\(outcome.actor)")), ("file", .string(file)),
+            ("generation", .unsigned(outcome.generation)),
             ("head", .unsigned(outcome.head)), ("tables", .integer(Int64(outcome.tables))),
             ("valid", .boolean(outcome.violations.isEmpty)), ("violations", .array(outcome.violations.map { .string($0) })),
         ]) {
             for violation in outcome.violations { Output.record(violation) }
             guard outcome.violations.isEmpty else { return }
+            if outcome.isBackup { return Output.line("\(file): sound; a backup, \(outcome.tables) tables") }
             Output.line("\(file): sound; actor \(outcome.actor), \(outcome.tables) tables, own versions up to \(outcome.head)")
         }
         Output.flush()

@@ -16,6 +16,7 @@ enum Main {
         let manner: Manner = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
         let heading = isCorrosion ? "" : "error: "
         do {
+            if CommandLine.arguments.isEmpty { throw Failure("the program cannot read its arguments: mount /proc") }
             switch try Patina.parse(Array(CommandLine.arguments.dropFirst()), manner: manner) {
             case .run(let command): try await command.run()
             case .show(let text): Output.line(text)

@@ -12,6 +12,7 @@ import subprocess
 import sys
 
 import crsqlite_files
+from command_player import link
 from crsqlite_files import TABLES, editing, to_second_layout, unpack
 from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until
 
@@ -270,6 +271,42 @@ def test_refusals(workspace: Workspace) -> None:
     check_equal((host.directory / "patina.db.corrosion.saved-1").read_text(), "left behind", "what had that name")
     check_equal([*host.directory.glob("*.importing*"), *host.directory.glob("*.partial*")], [], "files of the work")
     stop_and_check([host.start()])
+
+
+def rows_taken_over(workspace: Workspace) -> dict[str, list]:
+    """What an agent shows of the file c when nothing is amiss: its rows, and a version that was buffered whole."""
+    plain = Agent(workspace, "plain", schema=crsqlite_files.schema())
+    unpack("c", plain.database)
+    return rows_of(plain.start())
+
+
+def test_mistake_in_the_schema(workspace: Workspace) -> None:
+    """In Corrosion's place an agent takes the database over and runs, as Corrosion would, although a schema file has a mistake."""
+    host = Agent(workspace, "host", schema=crsqlite_files.schema().replace("CREATE TABLE", "CREAT TABLE", 1))
+    site = site_of(unpack("c", host.database))
+    host.patina = link(workspace)
+    check_equal(host.start().client().scalar("SELECT hex(crsql_site_id())"), site.hex().upper(), "the actor")
+    check_equal(rows_of(host), rows_taken_over(workspace), "the rows")
+
+
+def test_restored(workspace: Workspace) -> None:
+    """A backup of Corrosion, in which no actor is the node itself, is restored with its history and stays as it is."""
+    host, backup = Agent(workspace, "host", schema=crsqlite_files.schema()), workspace.directory / "backup.db"
+    site = site_of(unpack("c", backup))
+    with editing(backup) as connection:
+        connection.execute("DROP TRIGGER IF EXISTS crsql_site_id_update_trig")
+        for (table,) in connection.execute("SELECT name FROM sqlite_schema WHERE name GLOB '*__crsql_clock'").fetchall():
+            connection.execute(f'UPDATE "{table}" SET site_id = 99 WHERE site_id = 0')
+        connection.execute("UPDATE crsql_site_id SET ordinal = 99 WHERE ordinal = 0")
+    before = dump(backup)
+    host.cli("restore", backup)
+    check_equal((dump(backup), list(host.database.parent.glob("*restoring*"))), (before, []), "the backup, and what is left of the work")
+    check(host.start().client().scalar("SELECT hex(crsql_site_id())") != site.hex().upper(), "the node is an actor of its own")
+    check(heads_of(host).get(site.hex(), 0) > 0, f"the versions of the former one are there: {heads_of(host)}")
+    check_equal(rows_of(host), rows_taken_over(workspace), "the rows")
+    host.cli("backup", workspace.directory / "ours.db")
+    check("sound; a backup" in host.cli("db", "check", workspace.directory / "ours.db").stdout, "a backup can be checked")
+    stop_and_check([host])
 
 
 def test_still_opened(workspace: Workspace) -> None:

@@ -36,6 +36,7 @@ struct StartSchema: Sendable {
             }
             var bare = runtime
             bare.schema = []
+            bare.store.takeOver = .logging(to: logger, for: bare)
             return try await NodeRuntime.start(bare, logger: logger)
         }
     }

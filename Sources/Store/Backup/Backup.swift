@@ -105,7 +105,7 @@ public enum Backup {
             CopyFile.remove(partial)
             do throws(BackupError) {
                 do throws(BackupError) {
-                    try copy(.file(backup), to: partial, progressed)
+                    try copy(backup: backup, to: partial, progressed)
                 } catch {
                     if case .store(.corrupt(let reason)) = error { throw .unusable(path: backup, reason: reason) }
                     throw error
@@ -127,6 +127,27 @@ public enum Backup {
             }
             return Restoration(bytesBefore: before, bytes: CopyFile.size(database) ?? 0, actor: given?.actor)
         }
+    }
+
+    /// A backup that Corrosion wrote is taken over first, beside the copy.
+    private static func copy(backup: String, to path: String, _ progressed: (CopyProgress) -> Void) throws(BackupError) {
+        let imported = path + "-imported"
+        func clear() {
+            CopyFile.remove(imported)
+            CopyFile.remove(imported + ".lock")
+        }
+        clear()
+        defer { clear() }
+        let source = try inStore { () throws(StoreError) in
+            let connection = try Connection(.file(backup), readOnly: true, userStatementLimit: 0)
+            defer { connection.close() }
+            sqlite3_busy_timeout(connection.handle, busyMilliseconds)
+            guard try DatabaseOrigin(connection) == .corrosion else { return backup }
+            connection.close()
+            _ = try CorrosionImport.run(backup, to: imported, TakeOverSettings())
+            return imported
+        }
+        try copy(.file(source), to: path, progressed)
     }
 
     private static func chosen(

@@ -31,8 +31,11 @@ struct CopyIdentity {
     }
 
     private static func checkFormat(_ connection: Connection) throws(StoreError) {
-        let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
-        guard isOurs else { throw .corrupt(message: "\(connection.name): not a database of Patina") }
+        let origin = try DatabaseOrigin(connection)
+        guard origin == .patina else {
+            let advice = origin == .corrosion ? ", but of Corrosion: an agent takes it over, and so does `patina import corrosion`" : ""
+            throw .corrupt(message: "\(connection.name): not a database of Patina\(advice)")
+        }
         _ = try DatabaseFormat.read(connection)
     }
 

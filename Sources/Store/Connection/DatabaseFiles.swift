@@ -57,6 +57,13 @@ enum DatabaseFiles {
         for suffix in ["", ".lock", ".reservation"] { _ = lchown(database + suffix, folder.st_uid, folder.st_gid) }
     }
 
+    /// Why a file cannot be found; nil when it can.
+    static func absence(of path: String) -> String? {
+        if access(path, F_OK) == 0 { return nil }
+        return errno == EACCES
+            ? "this user may not look into its folder: run the command as the agent's, or as root" : "there is no such file"
+    }
+
     /// Nil when there is no such file.
     static func rights(of path: String) -> mode_t? {
         var facts = stat()

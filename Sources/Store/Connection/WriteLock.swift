@@ -17,7 +17,7 @@ package final class WriteLock {
     /// Waits up to 30 seconds for a transaction that is under way, and as long for a checkpoint. Throws when there is no such database, it
     /// may not be written, or the time is over.
     package init(path: String) throws(StoreError) {
-        guard access(path, F_OK) == 0 else { throw .sqlite(code: SQLITE_CANTOPEN, message: "there is no such file", sql: nil) }
+        if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: reason, sql: nil) }
         connection = try Connection(.file(DatabaseFiles.resolved(path)), readOnly: false, userStatementLimit: 0)
         // The files are to be the same afterwards, also where nobody else has them open.
         connection.leaveLog()

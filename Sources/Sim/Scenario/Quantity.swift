@@ -74,8 +74,9 @@ package enum Quantity {
     }
 
     package static func print(bytes: Int) -> String {
-        for (name, scale) in [("MiB", 1_048_576), ("KiB", 1_024)] where bytes > 0 && bytes % scale == 0 { return "\(bytes / scale)\(name)" }
-        return "\(bytes)B"
+        // Not a loop over pairs: the compiler unrolls that into other instructions from run to run.
+        guard bytes > 0, bytes % 1_024 == 0 else { return "\(bytes)B" }
+        return bytes % 1_048_576 == 0 ? "\(bytes / 1_048_576)MiB" : "\(bytes / 1_024)KiB"
     }
 
     private static let bandwidthUnits: [(name: String, bits: Int64)] = [

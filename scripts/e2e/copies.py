@@ -18,6 +18,13 @@ class Host(Agent):
         self.consul_port = next(port for port in free_ports(3) if port not in (self.gossip_port, self.api_port))
         self.write_configuration(bootstrap, None, f'copy_above_mb = {threshold}\n[api.consul]\naddr = "127.0.0.1:{self.consul_port}"')
 
+    def start(self, wait: bool = True) -> "Host":
+        """Also waits for the tables of services, which an agent makes once it runs."""
+        super().start(wait)
+        made = "SELECT count(*) FROM sqlite_schema WHERE name IN ('consul_services', 'consul_checks')"
+        wait_until(lambda: self.client().scalar(made) == 2, 20, f"{self.name} has the tables of services")
+        return self
+
     def instances(self, service: str) -> int:
         status, _, content, _ = recorded.ask(self.consul_port, {"path": f"/v1/catalog/service/{service}"}, {})
         return len(json.loads(content)) if status == 200 else 0

@@ -299,6 +299,8 @@ def test_restored(workspace: Workspace) -> None:
             connection.execute(f'UPDATE "{table}" SET site_id = 99 WHERE site_id = 0')
         connection.execute("UPDATE crsql_site_id SET ordinal = 99 WHERE ordinal = 0")
     before = dump(backup)
+    left = pathlib.Path(shutil.copy(backup, f"{host.database}.restoring-imported"))
+    check("rename it first" in host.cli("restore", left, expect=1).stderr and left.exists(), "a backup under the name of the work stays")
     host.cli("restore", backup)
     check_equal((dump(backup), list(host.database.parent.glob("*restoring*"))), (before, []), "the backup, and what is left of the work")
     check(host.start().client().scalar("SELECT hex(crsql_site_id())") != site.hex().upper(), "the node is an actor of its own")

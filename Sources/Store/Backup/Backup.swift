@@ -98,7 +98,7 @@ public enum Backup {
             let before = CopyFile.size(database)
             let given = try chosen(identity, database, exists: before ?? 0 > 0)
             let partial = database + ".restoring"
-            guard !CopyFile.isSame(backup, partial) else {
+            guard !CopyFile.isSame(backup, partial), !CopyFile.isSame(backup, partial + importedSuffix) else {
                 throw .unusable(
                     path: backup, reason: "this is where a restore puts its copy, and an interrupted one may have left it: rename it first")
             }
@@ -129,9 +129,11 @@ public enum Backup {
         }
     }
 
+    private static let importedSuffix = "-imported"
+
     /// A backup that Corrosion wrote is taken over first, beside the copy.
     private static func copy(backup: String, to path: String, _ progressed: (CopyProgress) -> Void) throws(BackupError) {
-        let imported = path + "-imported"
+        let imported = path + importedSuffix
         func clear() {
             CopyFile.remove(imported)
             CopyFile.remove(imported + ".lock")

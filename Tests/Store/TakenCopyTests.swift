@@ -159,15 +159,21 @@ extension Store {
         #expect(taker.refusal(of: copy)?.contains(reason == 0 ? "other tables or columns" : "another program") == true)
     }
 
-    @Test("copy: a pause that is over comes along, and so does what the giver has forgotten")
-    func history() throws {
-        let harness = StoreHarness("copy-history")
+    /// Has row 2, and has forgotten the deletion of row 1.
+    private func forgetfulGiver(_ harness: StoreHarness) throws -> Store {
         let giver = try harness.store(1, schema: Self.schema, retention: .seconds(10))
         try giver.run("INSERT INTO a (id) VALUES (1), (2)")
         try giver.run("DELETE FROM a WHERE id = 1")
         try giver.foldClocks()
         harness.clock.nanoseconds += 60_000_000_000
         while try giver.maintain(.tombstones) {}
+        return giver
+    }
+
+    @Test("copy: a pause that is over comes along, and so does what the giver has forgotten")
+    func history() throws {
+        let harness = StoreHarness("copy-history")
+        let giver = try forgetfulGiver(harness)
         _ = try giver.pause("b", host: "here")
         _ = try giver.resume("b")
         let taker = try harness.store(2, schema: Self.schema, retention: .seconds(10))
@@ -179,12 +185,7 @@ extension Store {
     @Test("copy: a row that the taker has inserted and changed goes with a copy whose giver has forgotten deletions")
     func changedBesideForgotten() throws {
         let harness = StoreHarness("copy-forgotten")
-        let giver = try harness.store(1, schema: Self.schema, retention: .seconds(10))
-        try giver.run("INSERT INTO a (id) VALUES (1), (2)")
-        try giver.run("DELETE FROM a WHERE id = 1")
-        try giver.foldClocks()
-        harness.clock.nanoseconds += 60_000_000_000
-        while try giver.maintain(.tombstones) {}
+        let giver = try forgetfulGiver(harness)
         let taker = try harness.store(2, schema: Self.schema, retention: .seconds(10))
         try taker.run("INSERT INTO a VALUES (7, 7, 'mine')")
         try taker.run("UPDATE a SET n = 70")

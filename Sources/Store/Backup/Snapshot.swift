@@ -2,7 +2,7 @@ import CSQLite
 import Glibc
 import PatinaProtocol
 
-/// A consistent copy of a database without an identity, handed out in pieces: what a node that lacks nearly everything is sent.
+/// A consistent copy of a database without an identity, handed out in pieces: what a backup over a stream is made of.
 ///
 /// The copy is made at once, into a file beside the database that has no name any more (or in memory, for a database in memory), so
 /// that sending it slowly keeps neither the writer nor the log waiting. Not sendable: one thread at a time owns it.

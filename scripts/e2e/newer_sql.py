@@ -221,6 +221,8 @@ def test_container_labels(workspace: Workspace) -> None:
         "SELECT {} -> 'a'", "SELECT json_extract({}, '$.a')", "SELECT json_type(CAST({} AS BLOB), '$.a')", "SELECT json_set({}, '$.a', 1)",
         "SELECT json_remove({}, '$.a')", "SELECT json_patch({}, '{{\"a\":1}}')", "SELECT json_patch('{{\"a\":1}}', {})",
         "SELECT fullkey FROM json_tree({})", "SELECT * FROM json_each({}, '$.a')",
+        "SELECT * FROM 'json_each'({}, '$.a')", "SELECT * FROM json_each WHERE json = {} AND root = '$.a'",
+        "SELECT fullkey FROM json_tree -- all\n({})", "SELECT t.fullkey FROM (SELECT {} AS v) AS d JOIN json_tree AS t ON t.json = d.v",
     ):
         for text, end in ((harmful, "malformed JSON"), (harmless, '"eoq"')):
             for statement in (call.format(f"'{text}'"), [call.format("?"), [text]]):

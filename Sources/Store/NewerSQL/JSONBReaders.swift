@@ -66,7 +66,7 @@ enum JSONBReaders {
             )
             guard code == SQLITE_OK else { return false }
         }
-        return true
+        return JSONTables.install(on: database)
     }
 
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>

@@ -5,7 +5,7 @@ import CSQLite
 /// - `if` and `iif` become CASE, which evaluates no more than it needs.
 /// - `timediff` has SQLite read its times: only SQLite knows the present one of a statement, and where that may be read.
 /// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become others.
-/// - `json_each` and `json_tree`, which are tables and cannot be defined anew, get JSONB as text.
+/// - `json_each` and `json_tree`, which are tables and take values as they come, get JSONB as text.
 struct NewerCalls {
     /// The text to compile.
     private(set) var text: [UInt8] = []
@@ -134,8 +134,7 @@ struct NewerCalls {
             guard version < 3_045_000, isSchema, arguments.count == 2 else { return nil }
             function = NewerFunctions.validFunction
         case "json_each", "json_tree":
-            let isHarmless = Self.literal(arguments[0]).map { Array($0.utf8).withUnsafeBytes { !ContainerLabels.occur(in: $0) } } ?? false
-            guard version < 3_045_000, !isHarmless else { return nil }
+            guard version < 3_045_000, Self.literal(arguments[0]) == nil else { return nil }
             arguments[0] = "\(NewerFunctions.textFunction)(\(arguments[0]))"
         default:
             let format = function == "strftime" ? 1 : 0

@@ -15,6 +15,7 @@ import PatinaWeb
 final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
+    private let heartbeat: Heartbeat
     /// Of these alone changes are told; empty: of all.
     private let tables: Set<String>
     /// Groups of changes without one for this client since it last heard a position.
@@ -22,7 +23,8 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     /// Whoever follows a quiet table hears where the feed is at least so often, and so can go on from there.
     private static let silentGroupsMaximum = 16
 
-    init(to exchange: Exchange, tables: Set<String>, place: ConcurrencyLimit.Place) {
+    init(to exchange: Exchange, tables: Set<String>, place: ConcurrencyLimit.Place, heartbeat: Heartbeat) {
+        self.heartbeat = heartbeat
         self.exchange = exchange
         self.tables = tables
         self.place = place
@@ -30,12 +32,20 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
 
     func open() {
         place.leave()
-        exchange.begin(status: 200, contentType: "application/x-ndjson", fields: [.unbuffered], signOfLife: .ofLines)
+        heartbeat.begin(exchange)
     }
 
     func refuse(_ refusal: SubscriptionRefusal) {
+        // The feed itself has nothing else against a request.
+        if case .query(let reason) = refusal { return refuse(reason, code: "history_lost") }
         place.leave()
         exchange.respond(.refusal(refusal))
+    }
+
+    /// - Parameter code: tells a program whether it has lost changes, or has asked for what is not there.
+    func refuse(_ reason: String, code: String) {
+        place.leave()
+        exchange.respond(.json(400, JSONValue.members(("error", .string(reason)), ("code", .string(code))).json() + [UInt8(ascii: "\n")]))
     }
 
     func send(_ part: ChangeFeedPart, resume: @escaping @Sendable () -> Void) -> RowSinkState {

@@ -51,7 +51,7 @@ struct CrossOrigin: Sendable {
         guard !readers.isEmpty || !writers.isEmpty, let origin = head.value(of: "origin"), mayRead(origin) else { return [] }
         return [
             HeaderField("access-control-allow-origin", origin), HeaderField("vary", "origin"),
-            HeaderField("access-control-expose-headers", "corro-query-id, corro-query-hash"),
+            HeaderField("access-control-expose-headers", "corro-query-id, corro-query-hash, patina-heartbeat"),
         ]
     }
 

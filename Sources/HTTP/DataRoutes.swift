@@ -8,7 +8,7 @@ import PatinaWeb
 extension APIHandler {
     func answerTransaction(_ call: Route.Call) throws {
         let (request, query, exchange, limit, turn) = (call.request, call.query, call.exchange, call.limit, call.turn)
-        let timeout = try query.timeout()
+        let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let wait = try DurableWait(query)
         // What was not UTF-8 has replacement characters by now: two such keys could be one.
         let key = request.head.value(of: "idempotency-key").map { $0.unicodeScalars.contains("\u{FFFD}") ? nil : RequestKey($0) }
@@ -39,8 +39,8 @@ extension APIHandler {
             share?.giveBack()
             switch result {
             case .success(let outcome):
-                if let wait { return confirm(outcome, wait, since: started, exchange) }
-                exchange.respond(.json(200, encode(outcome, time: started.duration(to: .now))))
+                if let wait { return confirm(outcome, wait, since: started, blobs, exchange) }
+                exchange.respond(.json(200, encode(outcome, blobs, time: started.duration(to: .now))))
             case .failure(.keyOfAnotherTransaction):
                 exchange.respond(transactionFailure(422, StoreError.keyOfAnotherTransaction.description))
             case .failure(let error): exchange.respond(transactionFailure(error.isOverload ? 503 : 500, error.message))
@@ -51,7 +51,7 @@ extension APIHandler {
 
     func answerQuery(_ call: Route.Call) throws {
         let (query, exchange, limit) = (call.query, call.exchange, call.limit)
-        let timeout = try query.timeout()
+        let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
         let versions = try query.seenVersions()
         guard limit.enter() else { return exchange.respond(.overloaded) }
@@ -63,18 +63,18 @@ extension APIHandler {
                     return exchange.respond(
                         .error(503, "what `after` names has not arrived here: try again later, or at the node that wrote it"))
                 }
-                let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit)
+                let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
                 exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
             }
             return exchange.onGone { task.cancel() }
         }
-        let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit)
+        let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
         exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
     }
 
     /// Answers once others have the transaction as well. It is committed here, so the status is 200 whatever they say.
     private func confirm(
-        _ outcome: TransactionOutcome, _ wait: DurableWait, since start: ContinuousClock.Instant, _ exchange: Exchange
+        _ outcome: TransactionOutcome, _ wait: DurableWait, since start: ContinuousClock.Instant, _ blobs: BlobForm, _ exchange: Exchange
     ) {
         Task {
             // Of nothing everybody has all.
@@ -83,12 +83,13 @@ extension APIHandler {
                 confirmation = await backend.confirm(version, by: wait.wanted, isRegional: wait.isRegional, patience: wait.patience)
             }
             let isEnough = outcome.version == nil || wait.isEnough(confirmation)
-            exchange.respond(.json(200, encode(outcome, time: start.duration(to: .now), (confirmation, isEnough))))
+            exchange.respond(.json(200, encode(outcome, blobs, time: start.duration(to: .now), (confirmation, isEnough))))
         }
     }
 
-    private func encode(_ outcome: TransactionOutcome, time: Duration, _ durable: (by: ConfirmedVersion, isEnough: Bool)? = nil) -> [UInt8]
-    {
+    private func encode(
+        _ outcome: TransactionOutcome, _ blobs: BlobForm, time: Duration, _ durable: (by: ConfirmedVersion, isEnough: Bool)? = nil
+    ) -> [UInt8] {
         var writer = JSONWriter(capacity: 160 + 48 * outcome.results.count)
         writer.raw("{\"results\":[")
         for (index, result) in outcome.results.enumerated() {
@@ -100,8 +101,9 @@ extension APIHandler {
                 writer.raw(",\"columns\":")
                 writer.strings(returned.columns)
                 writer.raw(",\"rows\":")
-                writer.array(returned.rows) { writer, row in writer.array(row) { $0.value($1) } }
+                writer.array(returned.rows) { writer, row in writer.array(row) { $0.value($1, blobs: blobs) } }
             }
+            if result.areRowsLost { writer.raw(",\"rows_lost\":true") }
             writer.raw("}")
         }
         finish(&writer, time: time, version: outcome.version)

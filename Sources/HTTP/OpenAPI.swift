@@ -89,7 +89,10 @@ enum OpenAPI {
                 { "type": "array", "minItems": 2, "maxItems": 2,
                   "prefixItems": [{ "type": "string" }, { "oneOf": [{ "type": "array" }, { "type": "object" }] }] },
                 { "type": "object", "required": ["query"], "properties": {
-                  "query": { "type": "string" }, "params": { "type": "array" }, "named_params": { "type": "object" } } }
+                  "query": { "type": "string" }, "params": { "type": "array" }, "named_params": { "type": "object" } } },
+                { "type": "object", "required": ["sql"], "additionalProperties": false, "minProperties": 2, "maxProperties": 2,
+                  "properties": { "sql": { "type": "string" }, "args": { "type": ["array", "object"] },
+                    "many": { "type": "array", "items": { "type": ["array", "object"] } } } }
               ] }
             },
             "responses": {
@@ -98,7 +101,7 @@ enum OpenAPI {
                 "schema": { "type": "object", "required": ["results", "time", "version", "actor_id"], "properties": {
                   "results": { "type": "array", "items": { "type": "object", "properties": {
                     "rows_affected": { "type": "integer" }, "time": { "type": "number" }, "error": { "type": "string" },
-                    "columns": { "type": "array" }, "rows": { "type": "array" } } } },
+                    "columns": { "type": "array" }, "rows": { "type": "array" }, "rows_lost": { "type": "boolean" } } } },
                   "time": { "type": "number" }, "version": { "type": ["integer", "null"] }, "actor_id": { "type": "string" },
                   "repeated": { "type": "boolean" },
                   "durable": { "type": "object", "required": ["enough", "has", "missing"] } } } } } },

@@ -1,3 +1,4 @@
+import PatinaJSON
 import PatinaProtocol
 import PatinaWeb
 
@@ -64,6 +65,13 @@ struct RequestQuery: Sendable {
         case "false": return false
         case let text?: throw Malformed(name: name, value: text, expected: "true or false")
         }
+    }
+
+    /// `?blobs=base64`
+    func blobForm() throws(Malformed) -> BlobForm {
+        guard let text = value("blobs") else { return .numbers }
+        guard text == "base64" else { throw Malformed(name: "blobs", value: text, expected: "base64, or left out for arrays of numbers") }
+        return .base64
     }
 
     func text(_ name: String) -> String? { value(name) }

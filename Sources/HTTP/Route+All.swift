@@ -15,7 +15,7 @@ extension Route {
         post: Operation(
             "Run statements in one transaction",
             parameters: [
-                .timeout,
+                .timeout, .blobs,
                 .init(
                     "wait", "Answer when so many other nodes have it: N, all, region:N or region:all",
                     #""type": "string", "pattern": "^(region:)?([0-9]{1,4}|all)$""#),
@@ -35,7 +35,7 @@ extension Route {
         post: Operation(
             "Run a query",
             parameters: [
-                .timeout,
+                .timeout, .blobs,
                 .init(
                     "after", "Wait until this node has a transaction: actor_id:version, several with commas",
                     #""type": "string", "pattern": "^[0-9a-f]{32}:[0-9]{1,9}$""#),
@@ -52,7 +52,7 @@ extension Route {
             ], responses: stream
         ) { try $0.answerBrowser($1) },
         post: Operation(
-            "Follow a query: its rows, then every change", parameters: [.from, .skipRows], body: .select, responses: stream
+            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat], body: .select, responses: stream
         ) { try $0.answerNewSubscription($1) })
 
     private static let subscription = Route(
@@ -61,15 +61,17 @@ extension Route {
             "Go on with a subscription; 404: it is gone, subscribe anew",
             parameters: [
                 .init("id", in: .path, "What the header corro-query-id said", #""type": "string", "format": "uuid""#), .from, .skipRows,
+                .heartbeat,
             ], responses: stream
         ) { try $0.answerKnownSubscription($1) })
 
     private static let updates = Route(
         "/v1/updates/{table}", .reads, lane: .feeds,
         post: Operation(
-            "Hear which rows of a table change", parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#)],
+            "Hear which rows of a table change",
+            parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#), .heartbeat],
             responses: stream
-        ) { $0.answerUpdates($1) })
+        ) { try $0.answerUpdates($1) })
 
     private static let changes = Route(
         "/v1/changes", .reads, lane: .feeds,
@@ -77,7 +79,7 @@ extension Route {
             "Every change of every row, with its values before and after",
             parameters: [
                 .init("after", "The id behind which to go on", count),
-                .init("tables", "Names with commas; all without it", #""type": "string""#),
+                .init("tables", "Names with commas; all without it", #""type": "string""#), .heartbeat,
             ], responses: stream
         ) { try $0.answerChanges($1) })
 
@@ -135,6 +137,9 @@ extension OpenAPI.Parameter {
         "timeout", "Seconds that a statement may take; 0: as long as it needs", #""type": "number", "minimum": 0, "maximum": 1000000000"#)
     fileprivate static let from = Self(
         "from", "The last change that was seen: what follows it comes, and no rows", #""type": "integer", "format": "int64", "minimum": 0"#)
+    fileprivate static let blobs = Self("blobs", "Blobs of rows come as base64, in an object", #""type": "string", "enum": ["base64"]"#)
+    fileprivate static let heartbeat = Self(
+        "heartbeat", "Seconds of silence after which an empty line comes", #""type": "integer", "minimum": 1, "maximum": 60"#)
     fileprivate static let skipRows = Self("skip_rows", "No rows, changes alone", #""type": "boolean""#)
 }
 

@@ -26,11 +26,12 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     private var isStream = false
 
     /// - Parameter limit: where the query has a place, which it gives back once it is known to be good: a long answer does not keep one.
-    init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit) {
+    init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm) {
         self.exchange = exchange
         self.batchBytes = batchBytes
         self.limit = limit
         lines = RowWriter(capacity: 256)
+        lines.blobs = blobs
     }
 
     func open(columns: [String]) {

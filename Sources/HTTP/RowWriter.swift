@@ -7,6 +7,7 @@ struct RowWriter: ~Copyable {
     private var memory: UnsafeMutableRawBufferPointer
     /// Bytes that were written and not taken.
     private(set) var count = 0
+    var blobs = BlobForm.numbers
 
     init(capacity: Int) { memory = .allocate(byteCount: max(capacity, 256), alignment: 8) }
 
@@ -62,7 +63,7 @@ struct RowWriter: ~Copyable {
             write("\"")
         case .text(let text): write(leaving: rest) { $0.text(text) }
         case .real(let number): write(leaving: rest) { $0.real(number) }
-        case .blob(let blob): write(leaving: rest) { $0.blob(blob) }
+        case .blob(let blob): write(leaving: rest) { [blobs] in $0.blob(blob, as: blobs) }
         }
     }
 

@@ -19,6 +19,7 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     private let place: ConcurrencyLimit.Place
     private let batchBytes: Int
     private let comesBack: Bool
+    private let heartbeat: Heartbeat
     private var id: SubscriptionID?
     /// Rows that are not sent yet.
     private var waiting = JSONWriter()
@@ -27,7 +28,11 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     ///   - batchBytes: rows are sent in pieces of about this size.
     ///   - place: of the request, until it is known to be good.
     ///   - comesBack: a browser asks, which would take a refusal that is only for now for one that is for good.
-    init(to exchange: Exchange, as form: OnceEncoded.Form, batchBytes: Int, place: ConcurrencyLimit.Place, comesBack: Bool = false) {
+    init(
+        to exchange: Exchange, as form: OnceEncoded.Form, batchBytes: Int, place: ConcurrencyLimit.Place, comesBack: Bool = false,
+        heartbeat: Heartbeat = Heartbeat()
+    ) {
+        self.heartbeat = heartbeat
         self.exchange = exchange
         self.form = form
         self.batchBytes = batchBytes
@@ -41,13 +46,13 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
         let digits = String(hash, radix: 16)
         let own = [
             HeaderField("corro-query-id", id.description),
-            HeaderField("corro-query-hash", String(repeating: "0", count: 16 - digits.count) + digits), .unbuffered,
+            HeaderField("corro-query-hash", String(repeating: "0", count: 16 - digits.count) + digits),
         ]
         switch form {
-        case .lines: exchange.begin(status: 200, contentType: "application/x-ndjson", fields: own, signOfLife: .ofLines)
+        case .lines: heartbeat.begin(exchange, fields: own)
         case .serverSentEvents:
             exchange.begin(
-                status: 200, contentType: "text/event-stream", fields: own + [HeaderField("cache-control", "no-store")],
+                status: 200, contentType: "text/event-stream", fields: own + [.unbuffered, HeaderField("cache-control", "no-store")],
                 signOfLife: .ofEvents)
         }
         // A client that goes on where it was may have to wait long for the first line, but not for the answer's head.
@@ -157,17 +162,17 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
 final class UpdatesAnswer: TableSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
+    private let heartbeat: Heartbeat
 
-    init(to exchange: Exchange, place: ConcurrencyLimit.Place) {
+    init(to exchange: Exchange, place: ConcurrencyLimit.Place, heartbeat: Heartbeat) {
+        self.heartbeat = heartbeat
         self.exchange = exchange
         self.place = place
     }
 
     func open(_ id: SubscriptionID) {
         place.leave()
-        exchange.begin(
-            status: 200, contentType: "application/x-ndjson", fields: [HeaderField("corro-query-id", id.description), .unbuffered],
-            signOfLife: .ofLines)
+        heartbeat.begin(exchange, fields: [HeaderField("corro-query-id", id.description)])
         _ = exchange.write([]) { _ in }
     }
 

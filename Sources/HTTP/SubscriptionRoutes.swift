@@ -17,15 +17,19 @@ extension APIHandler {
     private func subscribe(_ target: SubscriptionRequest.Target, _ call: Route.Call) throws {
         let query = call.query
         let request = SubscriptionRequest(target, from: try query.unsigned("from"), skipsRows: try query.boolean("skip_rows") ?? false)
-        subscribe(request, call, as: .lines)
+        subscribe(request, call, as: .lines, heartbeat: try Heartbeat(query))
     }
 
-    private func subscribe(_ request: SubscriptionRequest, _ call: Route.Call, as form: OnceEncoded.Form, comesBack: Bool = false) {
+    private func subscribe(
+        _ request: SubscriptionRequest, _ call: Route.Call, as form: OnceEncoded.Form, comesBack: Bool = false,
+        heartbeat: Heartbeat = Heartbeat()
+    ) {
         let exchange = call.exchange
         guard let place = call.limit.place() else {
             return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once") : .overloaded)
         }
-        let answer = SubscriptionAnswer(to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack)
+        let answer = SubscriptionAnswer(
+            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat)
         exchange.onGone(backend.subscribe(request, into: answer))
     }
 
@@ -63,14 +67,14 @@ extension APIHandler {
     /// `GET /v1/changes[?after=id][&tables=a,b]`
     func answerChanges(_ call: Route.Call) throws {
         let (query, exchange) = (call.query, call.exchange)
-        let last = try query.unsigned("after")
+        let (last, heartbeat) = (try query.unsigned("after"), try Heartbeat(query))
         let tables = Set((query.text("tables") ?? "").split(separator: ",").map(String.init))
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
-        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place)
+        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat)
         Task {
             do throws(StoreError) {
                 for table in tables.sorted() where try await !hasTable(table) {
-                    return answer.refuse(.query("no such table: \(table)"))
+                    return answer.refuse("no such table: \(table)", code: "no_such_table")
                 }
                 exchange.onGone(try await backend.followChanges(after: last, into: answer))
             } catch {
@@ -79,8 +83,9 @@ extension APIHandler {
         }
     }
 
-    func answerUpdates(_ call: Route.Call) {
+    func answerUpdates(_ call: Route.Call) throws {
+        let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(backend.follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place)))
+        call.exchange.onGone(backend.follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
     }
 }

@@ -135,6 +135,17 @@ public struct JSONWriter {
         }
     }
 
+    package mutating func blob(_ value: UnsafeRawBufferPointer, as form: BlobForm) {
+        guard form == .base64 else { return blob(value) }
+        raw("{\"base64\":\"")
+        bytes += Base64.encoded(value)
+        raw("\"}")
+    }
+
+    package mutating func value(_ value: Value, blobs form: BlobForm) {
+        if case .blob(let data) = value { data.withUnsafeBytes { blob($0, as: form) } } else { self.value(value) }
+    }
+
     /// Values that `ValueCodec` wrote, as an array. Ends early where they are damaged.
     public mutating func values(encoded: [UInt8]) {
         var reader = ByteReader(encoded)

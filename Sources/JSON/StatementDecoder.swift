@@ -9,7 +9,7 @@ import PatinaProtocol
 /// {"query": "SELECT ?1", "params": [1], "named_params": {":a": 1}}
 /// ```
 ///
-/// In the last form `params` wins when both are given; other keys are ignored.
+/// In the last form `params` wins when both are given; other keys are ignored. `TypedStatement` is one more.
 public enum StatementDecoder {
     /// Parameters of one statement. No SQLite that is built as usual takes more, and each costs many times the bytes of a digit.
     public static let parameterLimit = 250_000
@@ -43,23 +43,26 @@ public enum StatementDecoder {
         var reader = JSONReader(body)
         let kind = try reader.peek()
         guard kind == .array else { throw reader.shape("an array of statements is expected, this is \(kind.name)") }
-        try reader.readArray { (reader) throws(JSONError) in take(try statement(&reader)) }
+        var room: Int? = TypedStatement.repeatedBytes
+        try reader.readArray { (reader) throws(JSONError) in try read(&reader, room: &room, take) }
         try reader.finish()
     }
 
     /// The body of `POST /v1/queries`: one statement.
     public static func statement(_ body: [UInt8]) throws(JSONError) -> Statement {
         var reader = JSONReader(body)
-        let statement = try statement(&reader)
+        var (statement, room) = (Statement(""), Int?.none)
+        try read(&reader, room: &room) { statement = $0 }
         try reader.finish()
         return statement
     }
 
-    private static func statement(_ reader: inout JSONReader) throws(JSONError) -> Statement {
+    /// - Parameter room: as in `TypedStatement.read`.
+    private static func read(_ reader: inout JSONReader, room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
         switch try reader.peek() {
-        case .string: Statement(try reader.readString())
-        case .array: try arrayForm(&reader)
-        case .object: try objectForm(&reader)
+        case .string: take(Statement(try reader.readString()))
+        case .array: take(try arrayForm(&reader))
+        case .object: try objectForm(&reader, room: &room, take)
         case .null, .boolean, .number:
             throw reader.shape("a statement is a string, an array or an object, this is \(try reader.peek().name)")
         }
@@ -89,7 +92,8 @@ public enum StatementDecoder {
         return Statement(sql, fields.parameters)
     }
 
-    private static func objectForm(_ reader: inout JSONReader) throws(JSONError) -> Statement {
+    private static func objectForm(_ reader: inout JSONReader, room: inout Int?, _ take: (Statement) -> Void) throws(JSONError) {
+        var typed = TypedStatement()
         var sql: String?
         var fields = Fields()
         var seen: [String] = []
@@ -99,6 +103,7 @@ public enum StatementDecoder {
                 guard !seen.contains(key) else { throw reader.shape("the key \"\(key)\" occurs twice") }
                 seen.append(key)
             default:
+                typed.note(key, at: reader)
                 try reader.skipValue()
                 return
             }
@@ -111,8 +116,10 @@ public enum StatementDecoder {
             case (_, let kind): throw reader.shape("\"named_params\" is an object, this is \(kind.name)")
             }
         }
-        guard let sql else { throw reader.shape("a statement as an object has the key \"query\"") }
-        return Statement(sql, fields.parameters)
+        if let sql { return take(Statement(sql, fields.parameters)) }
+        guard seen.isEmpty, try typed.read(room: &room, take) else {
+            throw reader.shape("a statement as an object has the key \"query\"")
+        }
     }
 
     private struct Fields {
@@ -126,21 +133,21 @@ public enum StatementDecoder {
         }
     }
 
-    private static func positional(_ reader: inout JSONReader) throws(JSONError) -> [Value] {
+    static func positional(_ reader: inout JSONReader, isTyped: Bool = false) throws(JSONError) -> [Value] {
         var values: [Value] = []
         try reader.readArray { (reader) throws(JSONError) in
             guard values.count < parameterLimit else { throw reader.shape("a statement has at most \(parameterLimit) parameters") }
-            values.append(try parameter(&reader))
+            values.append(isTyped ? try TypedStatement.value(&reader) : try parameter(&reader))
         }
         return values
     }
 
     /// In the order in which they are written; a name that is repeated has its last value.
-    private static func named(_ reader: inout JSONReader) throws(JSONError) -> [Statement.NamedValue] {
+    static func named(_ reader: inout JSONReader, isTyped: Bool = false) throws(JSONError) -> [Statement.NamedValue] {
         var values: [Statement.NamedValue] = []
         var positions: [String: Int] = [:]
         try reader.readObject { (reader, name) throws(JSONError) in
-            let value = try parameter(&reader)
+            let value = isTyped ? try TypedStatement.value(&reader) : try parameter(&reader)
             if let position = positions[name] {
                 values[position].value = value
             } else {

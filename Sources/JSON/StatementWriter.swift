@@ -15,14 +15,20 @@ extension JSONWriter {
         case .named(let values):
             raw("[")
             string(statement.sql)
-            raw(",{")
-            for (index, value) in values.enumerated() {
-                if index > 0 { raw(",") }
-                string(value.name)
-                raw(":")
-                self.value(value.value)
-            }
-            raw("}]")
+            raw(",")
+            object(of: values, blobs: .numbers)
+            raw("]")
         }
+    }
+
+    mutating func object(of values: [Statement.NamedValue], blobs: BlobForm) {
+        raw("{")
+        for (index, value) in values.enumerated() {
+            if index > 0 { raw(",") }
+            string(value.name)
+            raw(":")
+            self.value(value.value, blobs: blobs)
+        }
+        raw("}")
     }
 }

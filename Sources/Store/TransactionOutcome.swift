@@ -10,6 +10,8 @@ public struct StatementResult: Hashable, Sendable {
     public var duration: Duration
     /// Nil for a statement that returns none by nature.
     public var rows: ReturnedRows?
+    /// The transaction is a repeated one, and the rows that this statement returned were too many to be kept: `rows` is nil.
+    public var areRowsLost = false
 
     public init(rowsAffected: Int, duration: Duration, rows: ReturnedRows? = nil) {
         self.rowsAffected = rowsAffected

@@ -27,6 +27,16 @@ import Testing
         try store.expectSound()
     }
 
+    @Test("request key: rows that were too many to keep are said to be lost; so many statements are answered again, too")
+    func large() throws {
+        let store = try StoreHarness("request-large").store(schema: Self.schema)
+        defer { store.close() }
+        let statements = [Statement("SELECT zeroblob(70000)")] + Array(repeating: Statement("DELETE FROM t WHERE 0"), count: 66_000)
+        #expect(try !store.transact(statements, key: try key("k")).results[0].areRowsLost)
+        let second = try store.transact(statements, key: try key("k")).results
+        #expect(second.count == 66_001 && second[0].areRowsLost && second[0].rows == nil && !second[1].areRowsLost)
+    }
+
     @Test("request key: of another transaction it is refused; one that failed may be sent again")
     func otherStatements() throws {
         let store = try StoreHarness("request-other").store(schema: Self.schema)

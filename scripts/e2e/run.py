@@ -39,6 +39,7 @@ import exhaustion  # noqa: E402
 import files  # noqa: E402
 import first_steps  # noqa: E402
 import health  # noqa: E402
+import library_forms  # noqa: E402
 import live  # noqa: E402
 import migrating  # noqa: E402
 import misfortunes  # noqa: E402
@@ -74,6 +75,7 @@ MODULES = [
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
+    library_forms,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

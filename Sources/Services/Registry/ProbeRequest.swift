@@ -1,3 +1,4 @@
+import PatinaJSON
 import PatinaWeb
 
 /// What a check of a URL sends.
@@ -41,7 +42,7 @@ struct ProbeRequest {
         request.target = url.target
         if request.host == nil { request.host = url.place }
         if let user = url.user, !request.fields.contains(where: { $0.name == "authorization" }) {
-            request.fields.append(HeaderField("authorization", "Basic \(URLParts.base64(user))"))
+            request.fields.append(HeaderField("authorization", "Basic \(Base64.text(Array(user.utf8)))"))
         }
         try request.check()
         (self.url, self.request) = (url, request)
@@ -151,18 +152,5 @@ struct URLParts: Hashable, Sendable {
             0x21...0x7E ~= byte ? [byte] : [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
         }
         return String(decoding: bytes, as: UTF8.self)
-    }
-
-    static func base64(_ text: String) -> String {
-        let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        var result: [UInt8] = []
-        var rest = Array(text.utf8)[...]
-        while !rest.isEmpty {
-            let part = rest.prefix(3)
-            rest = rest.dropFirst(3)
-            let bits = part.reduce(0) { $0 << 8 | Int($1) } << (8 * (3 - part.count))
-            for place in 0..<4 { result.append(place <= part.count ? letters[bits >> (18 - 6 * place) & 63] : UInt8(ascii: "=")) }
-        }
-        return String(decoding: result, as: UTF8.self)
     }
 }

@@ -31,7 +31,10 @@ struct RequestLog {
         var answer = Self.encode(outcome)
         if answer.count > Self.answerLimit {
             var outcome = outcome
-            for index in outcome.results.indices { outcome.results[index].rows = nil }
+            for index in outcome.results.indices where outcome.results[index].rows != nil {
+                outcome.results[index].rows = nil
+                outcome.results[index].areRowsLost = true
+            }
             answer = Self.encode(outcome)
         }
         if try !exists {
@@ -101,7 +104,7 @@ struct RequestLog {
         return writer.bytes
     }
 
-    /// The version plus one or zero, the time, then each result: rows affected, and what it returned.
+    /// The version plus one or zero, the time, then each result: rows affected; 0, 1 and what it returned, or 2 for lost rows.
     private static func encode(_ outcome: TransactionOutcome) -> [UInt8] {
         var writer = ByteWriter()
         writer.writeVarint(outcome.version.map { $0 + 1 } ?? 0)
@@ -109,7 +112,7 @@ struct RequestLog {
         writer.writeVarint(UInt64(outcome.results.count))
         for result in outcome.results {
             writer.writeVarint(UInt64(result.rowsAffected))
-            writer.write(UInt8(result.rows == nil ? 0 : 1))
+            writer.write(UInt8(result.areRowsLost ? 2 : result.rows == nil ? 0 : 1))
             guard let returned = result.rows else { continue }
             writer.writeVarint(UInt64(returned.columns.count))
             for column in returned.columns { writer.writeString(column) }
@@ -126,9 +129,11 @@ struct RequestLog {
         let version = try reader.readVarint()
         let timestamp = HybridTimestamp(ntp64: try reader.readUInt64())
         var results: [StatementResult] = []
-        for _ in 0..<(try reader.readCount(limit: answerLimit, of: "results")) {
+        for _ in 0..<(try reader.readCount(limit: bytes.count, of: "results")) {
             var result = StatementResult(rowsAffected: Int(clamping: try reader.readVarint()), duration: .zero)
-            if try reader.readByte() == 1 {
+            let kind = try reader.readByte()
+            result.areRowsLost = kind == 2
+            if kind == 1 {
                 var returned = ReturnedRows(columns: [], rows: [])
                 for _ in 0..<(try reader.readCount(limit: answerLimit, of: "columns")) { returned.columns.append(try reader.readString()) }
                 for _ in 0..<(try reader.readCount(limit: answerLimit, of: "rows")) {

@@ -4,6 +4,8 @@ public struct SignOfLife: Hashable, Sendable {
     public var bytes: [UInt8]
     /// It is said so often at most, until the stream has something to say again.
     public var limit: Int
+    /// How long the silence before it lasts; nil: `WebLimits.silence`. Servers look once a second.
+    public var interval: Duration?
 
     public init(_ bytes: [UInt8], limit: Int = .max) {
         self.bytes = bytes
@@ -25,7 +27,7 @@ struct Pulse {
     mutating func pass(_ elapsed: Duration, atMost limit: Duration) -> [UInt8]? {
         guard let sign, signs < sign.limit else { return nil }
         silence += elapsed
-        guard silence >= limit else { return nil }
+        guard silence >= sign.interval ?? limit else { return nil }
         silence = .zero
         signs += 1
         return sign.bytes

@@ -199,7 +199,9 @@ let package = Package(
                 "PatinaClient", "PatinaAgent", "PatinaHTTP", "PatinaWeb", "PatinaAccess", "PatinaFeeds", "PatinaStore", "PatinaIO",
                 "PatinaLogging", "TestSupport",
             ],
-            path: "Tests/Client", exclude: ["Example"], swiftSettings: strict),
+            path: "Tests/Client", exclude: ["Example", "Benchmark"], swiftSettings: strict),
+        .executableTarget(
+            name: "client-benchmark", dependencies: ["PatinaClient", "PatinaWeb"], path: "Tests/Client/Benchmark", swiftSettings: strict),
         .executableTarget(name: "client-example", dependencies: ["PatinaClient"], path: "Tests/Client/Example", swiftSettings: strict),
         .testTarget(
             name: "AgentTests",

@@ -1,4 +1,3 @@
-import PatinaJSON
 import PatinaProtocol
 import PatinaWeb
 
@@ -11,16 +10,28 @@ import PatinaWeb
 /// Connections are shared by all clients of the process, so there is nothing to close. Cancelling a task gives its request up, and leaving
 /// a loop over rows or events closes their connection.
 public struct AgentClient: Sendable {
-    /// Where the agent is.
-    let url: AgentURL
-    private let token: String?
+    let agents: Agents
+    let token: String?
 
-    /// How long a request may take until its answer begins. A transaction that takes longer is a `broken` one.
+    /// How long a request may take until its answer begins, unless its own time-outs ask for more; no further attempt begins after that.
+    /// A transaction that takes longer is a `broken` one.
     public var timeout: Duration = .seconds(120)
-    /// How long streams are tried again after a break.
+    /// How long each address of an agent may take to accept a connection.
+    public var connectTimeout: Duration = .seconds(5)
+    /// How often a query is sent again until its first row has come, and a stream until it has begun: for about ten seconds.
+    public var retries = 6
+    /// The pauses between attempts, and how long streams are tried again after a break.
     public var reconnect = ReconnectOptions()
+    /// How often the agent shows that it is there while a stream is silent: whole seconds from 1 to 60. Three missing signs are a break.
+    public var heartbeat: Duration = .seconds(15)
     /// Told of every break of a stream, and how long it waits until the next attempt.
     public var onReconnect: (@Sendable (_ error: AgentClientError, _ pause: Duration) -> Void)?
+    /// Told when a stream is back after a break.
+    public var onResume: (@Sendable () -> Void)?
+    /// Told in a sentence of every failure that is not thrown, and what is done about it. Never with the token or with parameters.
+    public var log: (@Sendable (String) -> Void)?
+    /// For a token that changes: asked before each attempt, in place of the one that the client was made with.
+    public var tokenSource: (@Sendable () async throws -> String)?
 
     /// - Parameters:
     ///   - url: of the HTTP API (`api.bind_addr` of the agent's configuration), such as `http://127.0.0.1:8080`, `https://db.example:8080`
@@ -29,16 +40,22 @@ public struct AgentClient: Sendable {
     ///   - tls: for HTTPS. Its files are read here, once.
     /// - Throws: `misuse` when the URL, the token or a file cannot be one. Nothing is sent yet.
     public init(_ url: String, token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
-        self.url = try AgentURL(url, tls: tls)
-        guard token?.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) ?? true else {
-            throw .misuse("the token has characters that no token has: pass it without line breaks and spaces")
-        }
+        try self.init([url], token: token, tls: tls)
+    }
+
+    /// A client of several agents of one cluster. It asks the first until that fails, then the next, and stays with the one that answers.
+    ///
+    /// A transaction moves on only while it cannot have run. A stream that has begun moves on only where it may begin anew.
+    public init(_ urls: [String], token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
+        guard !urls.isEmpty else { throw .misuse("a client needs the URL of at least one agent") }
+        agents = Agents(try urls.map { (url) throws(AgentClientError) in try AgentURL(url, tls: tls) })
+        try Self.check(token)
         self.token = token
     }
 
     /// A client of an agent whose place is known.
     package init(_ endpoint: WebEndpoint, bearerToken: String? = nil) {
-        url = AgentURL(endpoint)
+        agents = Agents([AgentURL(endpoint)])
         token = bearerToken
     }
 
@@ -49,7 +66,7 @@ public struct AgentClient: Sendable {
     /// Runs one statement as a transaction.
     ///
     /// When the answer is lost it is sent again, and the agent runs it once only. After a `broken` error all attempts were in vain, and
-    /// nobody knows whether it was committed.
+    /// nobody knows whether it was committed. After `lost` it is committed, and the rows that it returned are gone.
     @discardableResult
     public func execute(
         _ sql: String, _ parameters: Statement.Parameters = .none, options: ExecuteOptions = ExecuteOptions()
@@ -66,14 +83,7 @@ public struct AgentClient: Sendable {
         if options.idempotencyKey == nil {
             options.idempotencyKey = "\(UInt64.random(in: 0...UInt64.max))-\(UInt64.random(in: 0...UInt64.max))"
         }
-        var attempt = 0
-        while true {
-            do throws(AgentClientError) { return try await answer(to: .execute(statements, options)) } catch {
-                attempt += 1
-                guard error.isTemporary, attempt <= options.retries else { throw error }
-                do { try await Task.sleep(for: reconnect.pause(before: attempt, random: .random(in: 0...1))) } catch { throw .cancelled }
-            }
-        }
+        return try await transact(statements, options)
     }
 
     // MARK: Read
@@ -90,14 +100,14 @@ public struct AgentClient: Sendable {
     }
 
     /// Whether the agent has caught up with the cluster since its start. Throws `refused` with 503 until then.
-    public func ready() async throws(AgentClientError) -> Bool { try await answer(to: .ready) }
+    public func ready() async throws(AgentClientError) -> Bool { try await answer(to: .ready, retries: 0) }
 
     /// How the agent is. Throws when it does not answer, or is ending.
-    public func health() async throws(AgentClientError) -> AgentHealth { try await answer(to: .health) }
+    public func health() async throws(AgentClientError) -> AgentHealth { try await answer(to: .health, retries: 0) }
 
     /// How many rows these tables have together, and which of them do not exist.
     public func tableStatistics(of tables: [String]) async throws(AgentClientError) -> TableStatistics {
-        try await answer(to: .tableStatistics(of: tables))
+        try await answer(to: .tableStatistics(of: tables), retries: retries)
     }
 
     // MARK: Follow
@@ -136,74 +146,11 @@ public struct AgentClient: Sendable {
     /// Every change of every replicated row, with its values before and after. Goes on after a break, and in a later run with `after`.
     ///
     /// - Parameters:
-    ///   - last: the `id` of the last event that was dealt with; nil: begins with the present.
+    ///   - last: the `id` of the last event that was dealt with; nil: begins with the present. Ids are an agent's own: the first
+    ///     agent is asked.
     ///   - tables: whose changes are told; empty: of all tables.
     ///   - restart: as in `subscribe`.
     public func changes(after last: UInt64? = nil, tables: [String] = [], restart: Bool = false) -> EventStream<ChangeEvent> {
         EventStream(client: self, cursor: ChangeCursor(after: last, tables: tables), restarts: restart)
-    }
-}
-
-// MARK: Sending
-
-extension AgentClient {
-    /// Keeps connections for all clients of the process.
-    private static let connections = AsyncHTTPClient()
-
-    /// Sends a request and reads its answer as a whole.
-    func answer<Answer>(to call: AgentCall<Answer>) async throws(AgentClientError) -> Answer {
-        let request = try call.request.get()
-        let (response, place) = try await send(request)
-        return try call.read(response.head.status, try await response.whole(place), place)
-    }
-
-    /// The answer to a request that succeeded, which is read as it comes; `place` names the request in errors.
-    func open(_ request: AgentRequest) async throws(AgentClientError) -> (response: AsyncResponse, place: String) {
-        let (response, place) = try await send(request)
-        guard response.head.status != 200 else { return (response, place) }
-        throw .refusal(response.head.status, try await response.whole(place), place)
-    }
-
-    private func send(_ request: AgentRequest) async throws(AgentClientError) -> (AsyncResponse, String) {
-        let place = place(of: request)
-        var failure: HTTPClientError?
-        do throws(HTTPClientError) {
-            for endpoint in try await url.endpoints() {
-                do throws(HTTPClientError) {
-                    return (try await Self.connections.send(encoded(request), to: endpoint, timeout: timeout), place)
-                } catch {
-                    // Nothing was sent: the host's next address may do.
-                    guard case .unreachable = error else { throw error }
-                    // The first address is the best, and so is its reason.
-                    failure = failure ?? error
-                }
-            }
-        } catch {
-            failure = error
-        }
-        throw AgentClientError(failure ?? .unreachable(reason: "it has no address"), place)
-    }
-
-    /// As errors name the request: `POST http://127.0.0.1:8080/v1/queries`.
-    func place(of request: AgentRequest) -> String { "\(request.method) \(url)\(request.path)" }
-
-    func encoded(_ request: AgentRequest) -> ClientRequest {
-        var result = ClientRequest(request.method, url.prefix + request.target, body: request.body)
-        result.host = url.host
-        if let token { result.fields.append(HeaderField("authorization", "Bearer \(token)")) }
-        if let key = request.idempotencyKey { result.fields.append(HeaderField("idempotency-key", key)) }
-        if request.body != nil { result.fields.append(HeaderField("content-type", "application/json")) }
-        return result
-    }
-}
-
-extension AsyncResponse {
-    /// The lines that have come, at least one; nil at the end.
-    func lines(_ place: String) async throws(AgentClientError) -> [[UInt8]]? {
-        do throws(HTTPClientError) { return try await nextLines() } catch { throw AgentClientError(error, place) }
-    }
-
-    fileprivate func whole(_ place: String) async throws(AgentClientError) -> [UInt8] {
-        do throws(HTTPClientError) { return try await collect() } catch { throw AgentClientError(error, place) }
     }
 }

@@ -10,7 +10,8 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
     /// The agent will not, or cannot, do what it was asked. `reason` is what it said, such as `no such table: notes`; `status` is that of
     /// HTTP: 200 when a query failed after its first rows.
     case refused(request: String, status: Int, reason: String)
-    /// A stream cannot go on where it was: what the program knows of the data may be outdated, and has to be read anew.
+    /// A stream cannot go on where it was: what the program knows of the data may be outdated, and has to be read anew. Of a
+    /// transaction: it is committed, and the rows that it returned are gone.
     case lost(request: String, reason: String)
     /// What came is not what an agent says.
     case malformed(request: String, reason: String)
@@ -39,6 +40,8 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
             status == 200
                 ? "\(request): the query failed after its first rows: \(reason)"
                 : "\(request): \(status), \(reason.isEmpty ? "no reason given" : reason)\(Self.advice(status))"
+        case .lost(let request, let reason) where request.hasSuffix(AgentRequest.transactions):
+            "\(request): the transaction is committed, but its rows are gone: \(reason). Do not send it again: read them from the table"
         case .lost(let request, let reason):
             "\(request): the stream cannot go on where it was: \(reason). Begin anew, or let `restart: true` do so"
         case .malformed(let request, let reason): "\(request): this is no answer of an agent: \(reason). Is it the URL of its HTTP API?"
@@ -50,6 +53,7 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
     private static func advice(_ status: Int) -> String {
         switch status {
         case 401: ". Give the client the agent's token: AgentClient(url, token: …)"
+        case 403: ". `patina token list` shows what the token may do"
         case 404: ". Is this the URL of an agent's HTTP API?"
         case 503: ". Try again later, or ask another agent"
         default: ""
@@ -58,6 +62,22 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
 }
 
 extension AgentClientError {
+    /// What happened, without the request and without advice.
+    var reason: String {
+        switch self {
+        case .unreachable(_, let reason), .broken(_, let reason), .lost(_, let reason), .malformed(_, let reason), .misuse(let reason):
+            reason
+        case .refused(_, let status, let reason): "\(status) \(reason)"
+        case .cancelled: description
+        }
+    }
+
+    /// Waiting does not mend that, unless the connection merely ended meanwhile, in GnuTLS's words.
+    var isDisagreementOnTLS: Bool {
+        guard case .unreachable(_, let reason) = self, reason.hasPrefix("TLS failed: ") else { return false }
+        return !["terminated", "pull function", "push function"].contains { reason.contains($0) }
+    }
+
     init(_ error: HTTPClientError, _ place: String) {
         switch error {
         case .unsendable(let reason): self = .misuse("this request cannot be sent: \(reason)")

@@ -21,7 +21,10 @@ public struct ExecuteOptions: Hashable, Sendable {
     /// After this time the answer comes anyway, and says who is missing; nil: after 10 seconds.
     public var waitTimeout: Duration?
     /// How often it is sent again when no answer comes, or the agent has too much to do.
-    public var retries = 4
+    public var retries = 6
+    /// An agent keeps 64 KiB of the rows that a transaction returned for a second answer. Where they were more, `execute` throws `lost`;
+    /// with this it returns, and `areRowsLost` says so.
+    public var acceptsLostRows = false
 
     public init(timeout: Duration? = nil, idempotencyKey: String? = nil, wait: Wait? = nil) {
         self.timeout = timeout
@@ -31,6 +34,22 @@ public struct ExecuteOptions: Hashable, Sendable {
 }
 
 extension ExecuteOptions {
+    /// How long the answer may take: as long as the agent was told that it may, where that is more than usual.
+    func patience(for statements: Int, atLeast usual: Duration) -> Duration {
+        guard timeout != nil || wait != nil else { return usual }
+        let year = Duration.seconds(365 * 86_400)
+        let waiting = wait == nil ? .zero : waitTimeout ?? .seconds(10)
+        let running = timeout.map { $0 == .zero ? usual : min($0, year) * statements } ?? usual
+        return max(usual, min(running + min(waiting, year), year) + AgentClient.grace)
+    }
+
+    func check() throws(AgentClientError) {
+        guard let key = idempotencyKey?.utf8 else { return }
+        guard (1...255).contains(key.count), key.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
+            throw .misuse("an idempotency key has 1 to 255 bytes, and neither line breaks nor other control characters")
+        }
+    }
+
     var parameters: [String] {
         var parameters = AgentRequest.timeoutParameter(timeout)
         switch wait {
@@ -45,7 +64,7 @@ extension ExecuteOptions {
     }
 }
 
-/// How long a stream that broke is tried again. Only one that has begun is.
+/// The pauses between attempts, and how long a stream that broke is tried again.
 public struct ReconnectOptions: Hashable, Sendable {
     /// Before the first attempt; each further pause is twice as long. Up to half of it is taken away at random, so that not all clients
     /// come at once.

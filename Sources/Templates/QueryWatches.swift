@@ -20,6 +20,8 @@ final class WatchingDatabase: TemplateDatabase {
         var client = client
         // Agents restart; a template waits for them as long as it takes.
         client.reconnect.attempts = .max
+        // One that is not there at all is told at once: the template asks again by itself.
+        client.retries = 0
         self.client = client
         plain = PlainDatabase(client)
         self.bell = bell

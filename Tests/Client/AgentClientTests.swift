@@ -156,10 +156,11 @@ struct AgentClientTests {
         }
     }
 
-    @Test("client: nobody there is told at once, by streams too")
+    @Test("client: nobody there is told at once of its health, and by streams after their attempts")
     func unreachable() async throws {
         let port = try HeldPort()
-        let client = try AgentClient("http://\(port.address)")
+        var client = try AgentClient("http://\(port.address)")
+        client.reconnect.firstPause = .milliseconds(1)
         let expected = AgentClientError.unreachable(request: "GET http://\(port.address)/v1/health", reason: "Connection refused")
         await #expect(throws: expected) { try await client.health() }
         #expect("\(expected)".hasSuffix("the agent cannot be reached (Connection refused). Is it running, and is this its api.bind_addr?"))

@@ -65,7 +65,7 @@ import Testing
                 for _ in 0..<4 { group.addTask { try await client.health().members } }
                 for try await members in group { #expect(members == 3) }
             }
-            #expect(try client.url.blockingEndpoints().count == 1)
+            #expect(try client.agents.urls[0].blockingEndpoints().count == 1)
         }
     }
 

@@ -70,11 +70,13 @@ public actor DevelopmentCluster {
     public func launch(_ node: DevelopmentNode) throws {
         precondition(children[node.name]?.hasEnded ?? true, "\(node.name) runs already")
         expected.remove(node.name)
-        children[node.name] = try ChildProcess(
-            executable: executable, arguments: ["--config", node.configuration, "agent", "--until-input-ends"], output: node.log
-        ) { [weak self] ending in
-            Task { await self?.ended(node, ending) }
-        }
+        do throws(ChildProcess.Failure) {
+            children[node.name] = try ChildProcess(
+                executable: executable, arguments: ["--config", node.configuration, "agent", "--until-input-ends"], output: node.log
+            ) { [weak self] ending in
+                Task { await self?.ended(node, ending) }
+            }
+        } catch { throw DevelopmentError(error.description) }
     }
 
     /// Kills one agent as a power failure of its process would, and waits for its end.

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaWeb
 
-/// For the command line, whose threads do one thing at a time.
+/// For the command line, whose threads do one thing at a time. They ask one agent, once.
 extension AgentClient {
     /// Sends the request and blocks the calling thread until the answer is there.
     package func wait<Answer>(for call: AgentCall<Answer>) throws(AgentClientError) -> Answer {
@@ -29,12 +29,14 @@ extension AgentClient {
     }
 
     private func send(_ request: AgentRequest) throws(AgentClientError) -> (BlockingResponse, String) {
-        let place = place(of: request)
+        let place = place(of: request, at: 0)
         var failure: HTTPClientError?
         do throws(HTTPClientError) {
-            for endpoint in try url.blockingEndpoints() {
+            for endpoint in try agents.urls[0].blockingEndpoints() {
                 do throws(HTTPClientError) {
-                    return (try HTTPClient(endpoint, timeout: timeout).send(encoded(request)), place)
+                    var client = HTTPClient(endpoint, timeout: timeout)
+                    client.patience = min(connectTimeout, timeout)
+                    return (try client.send(encoded(request, at: 0, token: token)), place)
                 } catch {
                     guard case .unreachable = error else { throw error }
                     // The first address is the best, and so is its reason.

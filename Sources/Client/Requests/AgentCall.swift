@@ -10,10 +10,29 @@ package struct AgentRequest: Hashable, Sendable {
     var parameters: [String] = []
     /// JSON.
     var body: [UInt8]?
+    /// In place of `body`, for statements with large blobs: what newer agents take, and what the other form is made of if need be.
+    var typedBody: [UInt8]?
+    var untypedBody: StatementBody?
     /// Sent again, it is done once.
     var idempotencyKey: String?
 
     var target: String { parameters.isEmpty ? path : path + "?" + parameters.joined(separator: "&") }
+
+    static let transactions = "/v1/transactions"
+
+    /// - Parameter blobs: how they travel, both ways, where the agent knows that form.
+    static func post(
+        _ path: String, _ parameters: [String], running statements: StatementBody, blobs: BlobForm
+    ) throws(AgentClientError) -> AgentRequest {
+        try statements.check()
+        var request = AgentRequest.post(path, parameters + (blobs == .base64 ? ["blobs=base64"] : []))
+        if blobs == .base64, statements.hasLargeBlob {
+            (request.typedBody, request.untypedBody) = (statements.json(blobs: .base64), statements)
+        } else {
+            request.body = statements.json()
+        }
+        return request
+    }
 
     static func get(_ path: String, _ parameters: [String] = []) -> AgentRequest {
         AgentRequest(method: "GET", path: path, parameters: parameters)
@@ -24,9 +43,11 @@ package struct AgentRequest: Hashable, Sendable {
     }
 
     /// Starts a query, whose rows come one after the other.
-    static func query(_ statement: Statement, timeout: Duration?, after: [String] = []) throws(AgentClientError) -> AgentRequest {
+    static func query(_ statement: Statement, timeout: Duration?, after: [String] = [], blobs: BlobForm = .numbers) throws(AgentClientError)
+        -> AgentRequest
+    {
         let seen = after.isEmpty ? [] : ["after=" + after.joined(separator: ",")]
-        return .post("/v1/queries", timeoutParameter(timeout) + seen, body: try statement.json())
+        return try .post("/v1/queries", timeoutParameter(timeout) + seen, running: .one(statement), blobs: blobs)
     }
 
     /// Text as it may stand in a path or a parameter.
@@ -64,6 +85,10 @@ public struct TransactionReply: Hashable, Sendable {
         public var seconds: Double
         /// Of a SELECT, and of a `RETURNING` clause; empty for other statements.
         public var rows: [ResultRow]
+        /// Their names, also where there are no rows.
+        public var columns: [String] = []
+        /// `rows` is empty because they are gone. Only with `ExecuteOptions.acceptsLostRows`.
+        public var areRowsLost = false
     }
 
     /// Of each statement.
@@ -78,6 +103,8 @@ public struct TransactionReply: Hashable, Sendable {
     /// Other nodes that have it on their disks, and those that were waited for in vain. Empty unless `ExecuteOptions.wait` asks.
     public var holders: [ActorID]
     public var missing: [ActorID]
+    /// As many have it as `ExecuteOptions.wait` asked for; true without that.
+    public var isDurable = true
 }
 
 extension TransactionReply {
@@ -90,34 +117,36 @@ extension TransactionReply {
 
 extension AgentCall<TransactionReply> {
     /// Runs the statements in one transaction.
-    package static func execute(_ statements: [Statement], _ options: ExecuteOptions = ExecuteOptions()) -> AgentCall {
+    package static func execute(
+        _ statements: [Statement], _ options: ExecuteOptions = ExecuteOptions(), blobs: BlobForm = .numbers
+    ) -> AgentCall {
         let request = Result { () throws(AgentClientError) in
-            var writer = JSONWriter()
-            for statement in statements { try statement.check() }
-            writer.array(statements) { $0.statement($1) }
-            var request = AgentRequest.post("/v1/transactions", options.parameters, body: writer.bytes)
+            try options.check()
+            var request = try AgentRequest.post(AgentRequest.transactions, options.parameters, running: .list(statements), blobs: blobs)
             request.idempotencyKey = options.idempotencyKey
             return request
         }
         return AgentCall(request: request) { answer in
-            guard let results = answer["results"]?.array else { return nil }
+            guard let results = answer["results"]?.array, results.allSatisfy({ $0["rows_affected"]?.integer != nil }) else { return nil }
+            let isRepeated = answer["repeated"] == .boolean(true)
+            // Former builds leave all rows out without a word.
+            let mayHaveLost = isRepeated && !results.contains { $0["columns"] != nil || $0["rows_lost"] != nil }
             func actors(_ name: String) -> [ActorID] {
                 answer["durable"]?[name]?.array?.compactMap { $0.string.flatMap { ActorID($0) } } ?? []
             }
             return TransactionReply(
-                results: results.map { result in
-                    .init(
-                        rowsAffected: result["rows_affected"]?.integer ?? 0, seconds: result["time"]?.number ?? 0, rows: rows(of: result))
+                results: results.enumerated().map { place, result in
+                    let columns = result["columns"]?.array?.compactMap(\.string) ?? []
+                    let rows = result["rows"]?.array?.map { ResultRow(columns: columns, values: ($0.array ?? []).map(Value.init(cell:))) }
+                    return .init(
+                        rowsAffected: result["rows_affected"]?.integer ?? 0, seconds: result["time"]?.number ?? 0, rows: rows ?? [],
+                        columns: columns,
+                        areRowsLost: result["rows_lost"] != nil || mayHaveLost && place < statements.count && statements[place].returnsRows)
                 },
                 seconds: answer["time"]?.number ?? 0, version: answer["version"]?.integer.flatMap { UInt64(exactly: $0) },
-                actor: answer["actor_id"]?.string.flatMap { ActorID($0) }, isRepeated: answer["repeated"] == .boolean(true),
-                holders: actors("has"), missing: actors("missing"))
+                actor: answer["actor_id"]?.string.flatMap { ActorID($0) }, isRepeated: isRepeated,
+                holders: actors("has"), missing: actors("missing"), isDurable: answer["durable"]?["enough"] != .boolean(false))
         }
-    }
-
-    private static func rows(of result: JSONValue) -> [ResultRow] {
-        let columns = result["columns"]?.array?.compactMap(\.string) ?? []
-        return result["rows"]?.array?.map { ResultRow(columns: columns, values: ($0.array ?? []).map(Value.init(cell:))) } ?? []
     }
 }
 
@@ -130,7 +159,8 @@ extension Value {
         case .real(let number): self = .real(number)
         case .string(let text): self = .text(Array(text.utf8))
         case .array(let bytes): self = .blob(bytes.compactMap { $0.integer.flatMap { UInt8(exactly: $0) } })
-        case .null, .boolean, .object: self = .null
+        case .object: self = cell["base64"]?.string.flatMap { Base64.decoded(Array($0.utf8)) }.map(Value.blob) ?? .null
+        case .null, .boolean: self = .null
         }
     }
 }

@@ -87,7 +87,7 @@ enum AnswerLine: Hashable, Sendable {
 
     static func values(_ reader: inout JSONReader) throws(JSONError) -> [Value] {
         var row: [Value] = []
-        try reader.readArray { (reader) throws(JSONError) in row.append(try StatementDecoder.parameter(&reader)) }
+        try reader.readArray { (reader) throws(JSONError) in row.append(try StatementDecoder.cell(&reader)) }
         return row
     }
 

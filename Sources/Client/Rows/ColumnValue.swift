@@ -37,6 +37,16 @@ extension ColumnValue where Self: FixedWidthInteger {
     public var columnValue: Value { .integer(Int64(self)) }
 }
 
+/// An enum of strings or numbers needs no more than to say that it is a `ColumnValue`.
+extension ColumnValue where Self: RawRepresentable, RawValue: ColumnValue {
+    public init?(columnValue: Value) {
+        guard let raw = RawValue(columnValue: columnValue) else { return nil }
+        self.init(rawValue: raw)
+    }
+
+    public var columnValue: Value { rawValue.columnValue }
+}
+
 // Those that always fit the 64 bits with sign of SQLite.
 extension Int: ColumnValue {}
 extension Int64: ColumnValue {}

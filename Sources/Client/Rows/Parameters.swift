@@ -1,4 +1,3 @@
-import PatinaJSON
 import PatinaProtocol
 
 extension Statement: ExpressibleByStringLiteral {
@@ -41,13 +40,34 @@ extension Statement {
         if case .real(let number) = value, !number.isFinite {
             throw .misuse("parameter \(name) is \(number), which JSON cannot carry: pass nil or a finite number")
         }
+        if case .text(let bytes) = value, bytes.contains(where: { $0 >= 0x80 }), String(validating: bytes, as: UTF8.self) == nil {
+            throw .misuse("parameter \(name) is text that is not UTF-8, which JSON cannot carry: pass it as a blob")
+        }
+    }
+
+    /// As far as its words tell: it has RETURNING, or it does not write. What stands in quotes and comments is passed over.
+    var returnsRows: Bool {
+        var words: [String] = []
+        var rest = Array(sql.utf8)[...]
+        let quotes: [(open: String, close: String)] = [("'", "'"), ("\"", "\""), ("`", "`"), ("[", "]"), ("--", "\n"), ("/*", "*/")]
+        while !rest.isEmpty {
+            let word = rest.prefix { $0 == 0x5F || $0 >= 0x80 || (0x61...0x7A).contains($0 | 0x20) || (0x30...0x39).contains($0) }
+            if !word.isEmpty { words.append(String(decoding: word, as: UTF8.self).lowercased()) }
+            guard word.isEmpty, let quote = quotes.first(where: { rest.starts(with: $0.open.utf8) }) else {
+                rest = rest.dropFirst(max(1, word.count))
+                continue
+            }
+            rest = rest.dropFirst(quote.open.utf8.count)
+            while !rest.isEmpty, !rest.starts(with: quote.close.utf8) { rest = rest.dropFirst() }
+            rest = rest.dropFirst(quote.close.utf8.count)
+        }
+        let writes = words.contains { ["into", "update", "delete"].contains($0) }
+        return words.contains("returning") || !writes && ["select", "with", "values"].contains(words.first)
     }
 
     /// As the API takes it.
     func json() throws(AgentClientError) -> [UInt8] {
         try check()
-        var writer = JSONWriter()
-        writer.statement(self)
-        return writer.bytes
+        return StatementBody.one(self).json()
     }
 }

@@ -2,6 +2,8 @@ import PatinaProtocol
 import PatinaWeb
 
 /// The rows of a query. It is sent when they are asked for, and again each time; leaving a loop early ends it.
+///
+/// Until its first row has come it is sent again after a failure that may pass, to the next agent if there is one.
 public struct RowQuery: AsyncSequence, Sendable {
     public typealias Element = ResultRow
     public typealias Failure = AgentClientError
@@ -28,6 +30,13 @@ public struct RowQuery: AsyncSequence, Sendable {
         return rows
     }
 
+    /// All rows, and the names of the columns also where there are none.
+    public func table() async throws(AgentClientError) -> (columns: [String], rows: [ResultRow]) {
+        var (iterator, rows) = (makeAsyncIterator(), [ResultRow]())
+        while let row = try await iterator.next(isolation: nil) { rows.append(row) }
+        return (iterator.reader.columns ?? [], rows)
+    }
+
     /// The first row; nil when there is none.
     public func first() async throws(AgentClientError) -> ResultRow? {
         for try await row in self { return row }
@@ -51,10 +60,17 @@ public struct RowQuery: AsyncSequence, Sendable {
     /// The only row as a type of the program's own, or as its only value: `one(as: Int.self)`.
     public func one<T: Decodable>(as type: T.Type) async throws(AgentClientError) -> T { try await one().decode(type) }
 
+    /// How long the agent may say nothing. It may first wait for `after`, as long as for a row.
+    private var patience: Duration {
+        guard let timeout, timeout > .zero else { return client.timeout }
+        return timeout * (after.isEmpty ? 1 : 2) + AgentClient.grace
+    }
+
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
         private let query: RowQuery
         private var answer: (response: AsyncResponse, place: String)?
-        private var reader = RowReader()
+        fileprivate var reader = RowReader()
+        private var hasBegun = false
         private var lines: ArraySlice<[UInt8]> = []
         private var isOver = false
 
@@ -64,7 +80,7 @@ public struct RowQuery: AsyncSequence, Sendable {
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> ResultRow? {
             guard !isOver else { return nil }
             do throws(AgentClientError) {
-                while !reader.isComplete { if let row = try await read() { return row } }
+                if let row = hasBegun ? try await following() : try await first() { return row }
             } catch {
                 end()
                 throw error
@@ -78,14 +94,32 @@ public struct RowQuery: AsyncSequence, Sendable {
             answer = nil
         }
 
-        private mutating func read() async throws(AgentClientError) -> ResultRow? {
-            guard let (response, place) = answer else {
-                answer = try await query.client.open(.query(query.statement, timeout: query.timeout, after: query.after))
-                return nil
+        private mutating func first() async throws(AgentClientError) -> ResultRow? {
+            hasBegun = true
+            let client = query.client
+            let request = try AgentRequest.query(query.statement, timeout: query.timeout, after: query.after, blobs: .base64)
+            var attempts = Attempts(client, retries: client.retries, patience: query.patience)
+            while true {
+                do throws(AgentClientError) {
+                    answer = try await client.open(request, at: attempts.agent, patience: query.patience)
+                    // Signs of life end after an hour.
+                    if query.timeout == .zero { answer?.response.limitSilence(to: nil) }
+                    let row = try await following()
+                    client.agents.prefer(attempts.agent)
+                    return row
+                } catch {
+                    (answer, reader, lines) = (nil, RowReader(), [])
+                    guard try await attempts.goOn(after: error) else { throw error }
+                }
             }
-            if lines.isEmpty { lines = try await response.lines(place)?[...] ?? [] }
-            let values = try reader.read(lines.popFirst(), place)
-            return values.map { ResultRow(columns: reader.columns ?? [], values: $0) }
+        }
+
+        private mutating func following() async throws(AgentClientError) -> ResultRow? {
+            while !reader.isComplete, let (response, place) = answer {
+                if lines.isEmpty { lines = try await response.lines(place)?[...] ?? [] }
+                if let values = try reader.read(lines.popFirst(), place) { return ResultRow(columns: reader.columns ?? [], values: values) }
+            }
+            return nil
         }
     }
 }

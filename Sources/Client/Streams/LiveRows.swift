@@ -32,6 +32,18 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
             return nil
         }
 
+        /// As above; nil when they are not in that time. The stream goes on, which it does not after its task was cancelled.
+        public mutating func next(
+            within patience: Duration, isolation actor: isolated (any Actor)? = #isolation
+        ) async throws(AgentClientError) -> [Row]? {
+            let deadline = ContinuousClock.now + patience
+            while case let events = try await follower.next(within: deadline - .now), !events.isEmpty {
+                for event in events { try take(event) }
+                if isWhole { return rows.rows }
+            }
+            return nil
+        }
+
         private mutating func take(_ event: SubscriptionEvent) throws(AgentClientError) {
             switch event {
             case .begin:

@@ -1,15 +1,22 @@
+import PatinaIO
 import PatinaProtocol
 import PatinaWeb
 
-/// Reads a stream, and connects again when it breaks. Only a stream that has begun is tried again.
+/// Reads a stream, and connects again when it breaks.
 struct StreamFollower<Event: Sendable>: Sendable {
+    /// Failures in a row after which a stream that may begin anew does so at the next agent.
+    private static var failuresAtOneAgent: Int { 3 }
+
     private let client: AgentClient
     private var cursor: any StreamCursor<Event>
     private let restarts: Bool
     private var answer: (response: AsyncResponse, place: String)?
     /// Stands behind events that were given out.
     private var delayed: AgentClientError?
-    private var hasBegun = false
+    /// Where it has begun: places in a stream are one agent's.
+    private var agent: Int?
+    private var isBroken = false
+    private var reading: Reading?
     private var failures = 0
     private var isOver = false
 
@@ -20,8 +27,47 @@ struct StreamFollower<Event: Sendable>: Sendable {
         self.restarts = restarts
     }
 
+    /// A read that goes on while nobody waits for it, and ends with the last who might.
+    private final class Reading: Sendable {
+        let done = OneShot<(StreamFollower, Result<[Event]?, AgentClientError>)>()
+        private let task: Task<Void, Never>
+
+        init(_ follower: StreamFollower) {
+            task = Task { [done] in
+                var follower = follower
+                do throws(AgentClientError) {
+                    let events = try await follower.next()
+                    done.complete((follower, .success(events)))
+                } catch {
+                    done.complete((follower, .failure(error)))
+                }
+            }
+        }
+
+        deinit { task.cancel() }
+    }
+
+    /// As `next`, but none when nothing has come within `patience`; nothing is lost by that.
+    mutating func next(within patience: Duration) async throws(AgentClientError) -> [Event] {
+        guard !isOver else { throw .misuse("the stream has ended with an error: begin another") }
+        let reading = reading ?? Reading(self)
+        self.reading = reading
+        return try take(await reading.done.wait(atMost: patience)) ?? []
+    }
+
+    private mutating func take(_ done: (StreamFollower, Result<[Event]?, AgentClientError>)?) throws(AgentClientError) -> [Event]? {
+        if let (follower, result) = done {
+            self = follower
+            return try result.get()
+        }
+        guard Task.isCancelled else { return [] }
+        (reading, answer, isOver) = (nil, nil, true)
+        throw .cancelled
+    }
+
     /// The next events, at least one, which came together; nil after an error.
     mutating func next() async throws(AgentClientError) -> [Event]? {
+        if let reading { return try take(await reading.done.wait()) }
         while !isOver {
             do throws(AgentClientError) {
                 let events = try await read()
@@ -45,7 +91,10 @@ struct StreamFollower<Event: Sendable>: Sendable {
         guard let lines = try await response.lines(place) else { throw .broken(request: place, reason: "the stream ended") }
         var events: [Event] = []
         do throws(AgentClientError) {
-            for line in lines { if let event = try cursor.take(AnswerLine(line, place), place) { events.append(event) } }
+            // The empty ones are heartbeats.
+            for line in lines where !line.isEmpty {
+                if let event = try cursor.take(AnswerLine(line, place), place) { events.append(event) }
+            }
         } catch {
             delayed = error
         }
@@ -53,33 +102,64 @@ struct StreamFollower<Event: Sendable>: Sendable {
     }
 
     private mutating func open() async throws(AgentClientError) -> [Event] {
-        let call = try cursor.next()
-        do throws(AgentClientError) {
-            answer = try await client.open(call.request)
-        } catch {
-            guard case .refused(let request, let status, let reason) = error, status == call.lostStatus else { throw error }
-            throw .lost(request: request, reason: reason)
+        var call = try cursor.next()
+        let seconds = min(max(client.heartbeat.components.seconds, 1), 60)
+        call.request.parameters.append("heartbeat=\(seconds)")
+        if let agent {
+            answer = try await client.open(call.request, at: agent, patience: client.timeout, lostStatus: call.lostStatus)
+        } else {
+            try await begin(call)
         }
+        guard let response = answer?.response else { return [] }
+        // Former builds and Corrosion may be silent for good.
+        response.limitSilence(to: response.head.value(of: "patina-heartbeat") == nil ? nil : .seconds(3 * seconds))
         // To be let in where it was is progress, even if nothing happens there for hours.
         if call.lostStatus != nil { failures = 0 }
-        hasBegun = true
-        return cursor.opened(id: answer?.response.head.value(of: "corro-query-id")).map { [$0] } ?? []
+        if isBroken {
+            isBroken = false
+            client.log?("\(answer?.place ?? ""): the stream is back")
+            client.onResume?()
+        }
+        return cursor.opened(id: response.head.value(of: "corro-query-id")).map { [$0] } ?? []
+    }
+
+    /// Waits for an agent that is starting, but not as long as for one that was there.
+    private mutating func begin(_ call: StreamCall) async throws(AgentClientError) {
+        let hasPlace = call.lostStatus != nil
+        var attempts = Attempts(client, beginningWith: hasPlace ? 0 : nil, retries: client.retries, patience: client.timeout)
+        attempts.isPinned = hasPlace
+        while answer == nil {
+            do throws(AgentClientError) {
+                answer = try await client.open(call.request, at: attempts.agent, patience: client.timeout, lostStatus: call.lostStatus)
+            } catch {
+                guard try await attempts.goOn(after: error) else { throw error }
+            }
+        }
+        agent = attempts.agent
     }
 
     /// Waits until the next attempt, or throws the error when there is none.
     private mutating func recover(from error: AgentClientError) async throws(AgentClientError) {
         if restarts, case .lost(_, let reason) = error {
             cursor.restart(because: reason)
-        } else if !hasBegun || !error.isTemporary {
+        } else if let agent, error.isTemporary {
+            let count = client.agents.urls.count
+            if restarts, count > 1, (failures + 1) % Self.failuresAtOneAgent == 0 {
+                self.agent = (agent + 1) % count
+                cursor.restart(because: "\(client.agents.urls[agent]) does not answer, and another agent goes on")
+            }
+        } else {
             isOver = true
             throw error
         }
+        isBroken = true
         failures += 1
         guard failures <= client.reconnect.attempts else {
             isOver = true
             throw error
         }
         let pause = client.reconnect.pause(before: failures, random: .random(in: 0...1))
+        client.log?("\(error); the stream is tried again in \(pause)")
         client.onReconnect?(error, pause)
         do {
             try await Task.sleep(for: pause)
@@ -112,6 +192,14 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
         /// Waits for the next event. A stream has no end but an error.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> Event? {
             if events.isEmpty { events = try await follower.next()?[...] ?? [] }
+            return events.popFirst()
+        }
+
+        /// The next event; nil when none has come in that time. The stream goes on, which it does not after its task was cancelled.
+        public mutating func next(
+            within patience: Duration, isolation actor: isolated (any Actor)? = #isolation
+        ) async throws(AgentClientError) -> Event? {
+            if events.isEmpty { events = try await follower.next(within: patience)[...] }
             return events.popFirst()
         }
     }

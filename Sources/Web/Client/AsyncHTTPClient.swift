@@ -42,7 +42,8 @@ public final class AsyncHTTPClient: @unchecked Sendable {
         let result = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 loop.execute { [self] in
-                    let connection = request.isAlone ? ClientConnection(to: endpoint, on: loop, patience: patience) : take(endpoint)
+                    let connection =
+                        request.isAlone ? ClientConnection(to: endpoint, on: loop, patience: patience) : take(endpoint, patience)
                     call.start(request, on: connection, timeout: timeout, coversBody: coversBody) { [weak self] connection in
                         self?.keep(connection)
                     } then: {
@@ -63,13 +64,13 @@ public final class AsyncHTTPClient: @unchecked Sendable {
         }
     }
 
-    private func take(_ endpoint: WebEndpoint) -> ClientConnection {
+    private func take(_ endpoint: WebEndpoint, _ patience: Duration?) -> ClientConnection {
         while let connection = idle[endpoint]?.last {
             forget(connection)
             if connection.isUsable { return connection }
             connection.close()
         }
-        return ClientConnection(to: endpoint, on: loop)
+        return ClientConnection(to: endpoint, on: loop, patience: patience)
     }
 
     /// An endpoint without a connection leaves nothing behind.
@@ -98,6 +99,9 @@ public final class AsyncResponse: Sendable {
     }
 
     deinit { call.cancel() }
+
+    /// From now on a wait for more of the body that lasts longer ends it with `timedOut`; nil: none does. Only waits count.
+    public func limitSilence(to limit: Duration?) { call.silence.withLock { $0 = limit } }
 
     /// The next part of the body, as it comes; nil at its end. One call at a time. Cancelling the task gives the request up.
     public func next() async throws(HTTPClientError) -> [UInt8]? {

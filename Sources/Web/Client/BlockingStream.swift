@@ -9,13 +9,16 @@ final class BlockingStream {
     /// For a socket with TLS, which never waits itself: its session may need more than one call for anything.
     private let patience: CInt
 
-    /// - Parameter timeout: of connecting, and from then on of each wait; nil: none.
-    init(to endpoint: WebEndpoint, timeout: Duration?) throws(HTTPClientError) {
+    /// - Parameters:
+    ///   - timeout: of each wait; nil: none.
+    ///   - connecting: in its place for the connection, without which the server is `unreachable`.
+    init(to endpoint: WebEndpoint, timeout: Duration?, connecting: Duration? = nil) throws(HTTPClientError) {
         do throws(SystemError) {
-            descriptor = try endpoint.connect(timeout: timeout)
+            descriptor = try endpoint.connect(timeout: connecting ?? timeout)
         } catch {
-            throw error.code == ETIMEDOUT ? .timedOut : .unreachable(reason: error.reason)
+            throw error.code == ETIMEDOUT && connecting == nil ? .timedOut : .unreachable(reason: error.reason)
         }
+        if connecting != nil { Sockets.setTimeout(descriptor, timeout) }
         patience = timeout.map { CInt(clamping: max(1, $0.nanoseconds / 1_000_000)) } ?? -1
         do throws(TLSFault) {
             secure = try endpoint.secure(descriptor)

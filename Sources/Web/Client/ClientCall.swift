@@ -3,7 +3,7 @@ import PatinaProtocol
 
 /// One request of an `AsyncHTTPClient` and its answer, as the loop sees them.
 ///
-/// Unchecked because the compiler does not know that everything but `loop` belongs to the loop.
+/// Unchecked because the compiler does not know that everything but `loop` and `silence` belongs to the loop.
 final class ClientCall: @unchecked Sendable {
     typealias HeadResult = Result<ClientResponseHead, HTTPClientError>
     typealias PartResult = Result<[UInt8]?, HTTPClientError>
@@ -11,12 +11,15 @@ final class ClientCall: @unchecked Sendable {
     /// Bytes of a body that wait for the reader before the connection is no longer read.
     private static let bufferedBytes = 256 * 1_024
 
+    /// How long a reader waits for more of the body at most.
+    let silence = Monitor<Duration?>(nil)
     private let loop: EventLoop
     private var connection: ClientConnection?
     private var parser = ResponseParser(method: "")
     private var body: [UInt8] = []
     private var failure: HTTPClientError?
     private var deadline: Deadline?
+    private var silenceDeadline: Deadline?
     private var coversBody = false
     private var isAlone = false
     private var begun: ((HeadResult) -> Void)?
@@ -37,6 +40,8 @@ final class ClientCall: @unchecked Sendable {
                     precondition(waiting == nil, "the body of an answer is read by one task")
                     waiting = { continuation.resume(returning: $0) }
                     give()
+                    guard waiting != nil, let limit = silence.withLock({ $0 }) else { return }
+                    silenceDeadline = loop.schedule(after: limit) { [weak self] in self?.fail(.timedOut) }
                 }
             }
         } onCancel: {
@@ -106,6 +111,8 @@ final class ClientCall: @unchecked Sendable {
     private func give() {
         if let waiting, !body.isEmpty || parser.isDone || failure != nil {
             self.waiting = nil
+            silenceDeadline?.cancel()
+            silenceDeadline = nil
             // What came before a failure is still given out.
             if body.isEmpty, let failure { return waiting(.failure(failure)) }
             let part = body

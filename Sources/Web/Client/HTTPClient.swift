@@ -5,6 +5,8 @@ public struct HTTPClient: Sendable {
     public let endpoint: WebEndpoint
     /// How long connecting, and each wait for more of an answer, may take; nil: for ever.
     public var timeout: Duration?
+    /// How long the server may take to accept the connection; then it is `unreachable`. Nil: that counts as any wait.
+    public var patience: Duration?
 
     public init(_ endpoint: WebEndpoint, timeout: Duration? = .seconds(120)) {
         self.endpoint = endpoint
@@ -18,7 +20,7 @@ public struct HTTPClient: Sendable {
         var request = request
         request.isAlone = true
         let bytes = try request.encoded(for: endpoint)
-        let response = BlockingResponse(try BlockingStream(to: endpoint, timeout: timeout), method: request.method)
+        let response = BlockingResponse(try BlockingStream(to: endpoint, timeout: timeout, connecting: patience), method: request.method)
         try response.begin(bytes)
         return response
     }

@@ -2,6 +2,7 @@
 // Method: the files are read back through the agent's own configuration; child processes are small programs of the system.
 
 import Foundation
+import PatinaIO
 import PatinaProtocol
 import Testing
 
@@ -153,7 +154,7 @@ private func withFolder<Value>(_ body: (String) async throws -> Value) async thr
             let child = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "echo after >&2"], output: folder + "/log") { _ in }
             _ = await child.waitUntilEnded()
             #expect(try String(contentsOfFile: folder + "/log", encoding: .utf8) == "before\nafter\n")
-            #expect(throws: DevelopmentError.self) {
+            #expect(throws: ChildProcess.Failure.self) {
                 try ChildProcess(executable: folder + "/nothing", arguments: [], output: folder + "/log") { _ in }
             }
         }

@@ -1,6 +1,5 @@
 import CLinux
 import Glibc
-import PatinaIO
 import Synchronization
 
 /// A running child process. Its output is appended to a file, and its standard input is a pipe that ends with us, so that a child that
@@ -25,6 +24,11 @@ package final class ChildProcess: Sendable {
         }
     }
 
+    /// Why it was not started, as a sentence.
+    package struct Failure: Error, CustomStringConvertible {
+        package let description: String
+    }
+
     package let identifier: Int32
     /// The pipe's end that is ours.
     private let input: CInt
@@ -35,25 +39,26 @@ package final class ChildProcess: Sendable {
     /// Starts the executable.
     /// - Parameters:
     ///   - environment: put over that of this process.
+    ///   - inherits: false: it gets no variables but `environment`.
     ///   - output: the file that standard output and standard error are appended to.
     ///   - ended: called once, from any thread, when the process has ended.
     package init(
-        executable: String, arguments: [String], environment: [String: String] = [:], output: String,
+        executable: String, arguments: [String], environment: [String: String] = [:], inherits: Bool = true, output: String,
         ended: @escaping @Sendable (Ending) -> Void
-    ) throws(DevelopmentError) {
+    ) throws(Failure) {
         let log = open(output, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
-        guard log >= 0 else { throw DevelopmentError("cannot write \(output)") }
+        guard log >= 0 else { throw Failure(description: "cannot write \(output)") }
         defer { close(log) }
         var pipe: [CInt] = [-1, -1]
-        guard pipe2(&pipe, O_CLOEXEC) == 0 else { throw DevelopmentError("cannot start \(executable): \(SystemError("pipe2").reason)") }
+        guard pipe2(&pipe, O_CLOEXEC) == 0 else { throw Failure(description: "cannot start \(executable): \(SystemError("pipe2").reason)") }
         defer { close(pipe[0]) }
-        let variables = Environment.variables.merging(environment) { _, given in given }
+        let variables = inherits ? Environment.variables.merging(environment) { _, given in given } : environment
         do throws(SystemError) {
             identifier = try spawnProcess(
                 executable, arguments, environment: variables, keepsSecrets: true, input: pipe[0], output: log)
         } catch {
             close(pipe[1])
-            throw DevelopmentError("cannot start \(executable): \(error.reason)")
+            throw Failure(description: "cannot start \(executable): \(error.reason)")
         }
         input = pipe[1]
         startThread(named: "child \(identifier)") { [self] in
@@ -70,9 +75,12 @@ package final class ChildProcess: Sendable {
     /// Sends a signal; nothing happens when the process has ended.
     package func signal(_ number: Int32) {
         isGone.withLock { isGone in
-            if !isGone { kill(identifier, number) }
+            if !isGone { Glibc.kill(identifier, number) }
         }
     }
+
+    /// Ends it at once.
+    package func kill() { signal(SIGKILL) }
 
     /// Waits for the end of the process, also in a cancelled task.
     package func waitUntilEnded() async -> Ending {
@@ -93,11 +101,4 @@ package final class ChildProcess: Sendable {
             return Ending(status: status)
         }
     }
-}
-
-/// Something that a development cluster could not do, as a sentence for its user.
-public struct DevelopmentError: Error, CustomStringConvertible, Sendable {
-    public let description: String
-
-    init(_ description: String) { self.description = description }
 }

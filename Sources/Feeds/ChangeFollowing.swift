@@ -52,6 +52,8 @@ final class ChangeClient {
     var last: UInt64?
     var isOpen = false
     var isBusy = false
+    /// Nil: it is told of all tables.
+    var rights: Rights?
 
     init(number: UInt64, last: UInt64?, sink: any ChangeFeedSink) {
         self.number = number
@@ -107,7 +109,9 @@ extension Subscriptions {
                 }
                 let parts = try history.read(behind: last)
                 if parts.isEmpty { return }
-                for (part, end) in parts where !client.isBusy {
+                let shown = client.rights?.shown(parts) ?? parts
+                if shown.isEmpty { client.last = parts.last?.end }
+                for (part, end) in shown where !client.isBusy {
                     client.last = end
                     send(part, to: client)
                 }

@@ -75,6 +75,7 @@ extension Subscriptions {
     public func take(_ commits: [CommittedChanges]) -> StoreError? {
         var changed = ChangedRows(commits)
         do throws(StoreError) {
+            if !restricted.isEmpty { try admitAgain() }
             if changed.changesSchema || hasOldSchema { try changeSchema() }
             touch(&changed)
             try changed.unload(evaluator.connection.connection)

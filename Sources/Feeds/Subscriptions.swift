@@ -50,6 +50,11 @@ public final class Subscriptions {
     var tables: [TableClient] = []
     var tableIDs: [String: SubscriptionID] = [:]
     var changeClients: [ChangeClient] = []
+    /// Clients of queries whose tokens may not follow everything, and the version of the schema for which all of them were admitted.
+    var restricted: [(number: ClientNumber, rights: Rights)] = []
+    var admittedSchema: Int64?
+
+    static let withoutTables = "at least 1 table is required in FROM / JOIN clause: a query without never changes"
 
     /// - Parameters:
     ///   - readers: of the store that has `feed` as an option.
@@ -158,6 +163,7 @@ public final class Subscriptions {
         starting.removeAll { $0.client.number == number }
         tables.removeAll { $0.number == number }
         changeClients.removeAll { $0.number == number }
+        restricted.removeAll { $0.number == number }
         guard let subscription = owners.removeValue(forKey: number) else { return }
         subscription.clients.removeAll { $0.number == number }
         if subscription.clients.isEmpty {
@@ -168,6 +174,8 @@ public final class Subscriptions {
             stopLongRun(of: subscription)
         }
     }
+
+    func subscription(_ id: SubscriptionID) -> Subscription? { byID[id] }
 
     private func find(_ statement: Statement, isResuming: Bool) throws(SubscriptionRefusal) -> Subscription {
         let query: EvaluationConnection.Query
@@ -186,8 +194,7 @@ public final class Subscriptions {
             let plan = try plan(for: query)
             guard !plan.tables.isEmpty else {
                 forgetIfUnused(plan)
-                throw .statementRefused(
-                    message: "at least 1 table is required in FROM / JOIN clause: a query without never changes", sql: "")
+                throw .statementRefused(message: Self.withoutTables, sql: "")
             }
             let subscription = Subscription(
                 SubscriptionID(.random(using: &random)), number: nextNumber, identity: identity,

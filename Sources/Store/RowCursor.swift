@@ -34,6 +34,8 @@ public final class RowCursor {
     private var compilations: Int32?
     /// The present row.
     private let cells: UnsafeMutableBufferPointer<Cell>
+    /// What the query of a token needs for as long as it runs.
+    var held: AnyObject?
 
     init(_ statement: PreparedStatement, _ query: Statement, _ connection: Connection) {
         self.statement = statement
@@ -86,6 +88,7 @@ public final class RowCursor {
         guard let statement else { return }
         self.statement = nil
         connection.recycle(statement, query.sql)
+        held = nil
     }
 }
 

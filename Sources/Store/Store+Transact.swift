@@ -37,9 +37,10 @@ extension Store {
         let mark = context.recorder?.mark
         // Of a single statement nothing is taken back but everything.
         if statements.count > 1 { try connection.statement(.enlist).run() }
+        if context.visible != nil { try forgetLastStatement() }
         let results = try run(statements, willRun)
         willRun()
-        let outcome = try flush(results)
+        let outcome = try logsWrites ? flushLogging(results) : flush(results)
         if let version = outcome.version {
             context.recorder?.endVersion(actor, version)
         } else if let mark {
@@ -56,6 +57,7 @@ extension Store {
         var returned = 0
         for statement in statements {
             willRun()
+            if let visible = context.visible { try admit(statement, to: visible) }
             var result = try run(statement, &returned)
             // One reading ends a statement and begins the next.
             let end = now()

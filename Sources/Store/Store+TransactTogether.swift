@@ -11,6 +11,8 @@ public struct SharedTransaction {
     public var willRun: () -> Void
     /// Called when it has run, well or not. The commit comes later.
     public var didEnd: () -> Void
+    /// Nil: it may do everything.
+    package var bearer: Bearer?
 
     public init(
         _ statements: [Statement], key: RequestKey? = nil, willBegin: @escaping () -> Void = {}, willRun: @escaping () -> Void = {},
@@ -21,6 +23,14 @@ public struct SharedTransaction {
         self.willBegin = willBegin
         self.willRun = willRun
         self.didEnd = didEnd
+    }
+
+    package init(
+        _ statements: [Statement], key: RequestKey?, by bearer: Bearer?, willBegin: @escaping () -> Void = {},
+        willRun: @escaping () -> Void = {}, didEnd: @escaping () -> Void = {}
+    ) {
+        self.init(statements, key: key, willBegin: willBegin, willRun: willRun, didEnd: didEnd)
+        self.bearer = bearer
     }
 }
 
@@ -92,7 +102,12 @@ private struct TransactionGroup {
         let mark = isFirst ? nil : store.context.recorder?.mark
         do throws(StoreError) {
             if isFirst { try store.beginWriting() } else { try store.connection.statement(Self.savepoint).run() }
-            let outcome = try store.capture(transaction.statements, key: transaction.key, willRun: transaction.willRun)
+            let outcome =
+                if let bearer = transaction.bearer {
+                    try store.capture(transaction.statements, key: transaction.key, by: bearer, willRun: transaction.willRun)
+                } else {
+                    try store.capture(transaction.statements, key: transaction.key, willRun: transaction.willRun)
+                }
             if !isFirst { try store.connection.statement(Self.release).run() }
             // In memory before the commit, so that the next one gets the next version; `recover` and `commit` know how to take it back.
             store.committed(outcome)

@@ -81,6 +81,8 @@ public final class Store {
     var copies = StoreCopies()
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
+    var visibleSchemas = VisibleSchemas(for: .transaction)
+    let logsWrites: Bool
 
     /// Opens a database, and makes it one of ours when it is new or a plain SQLite database. One of Corrosion is taken over with its
     /// history, and kept beside it as `PATH.corrosion`.
@@ -152,6 +154,7 @@ public final class Store {
         }
         self.location = location
         self.options = options
+        logsWrites = options.writeLog != nil
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
         self.connection = connection
         self.context = context
@@ -160,7 +163,7 @@ public final class Store {
         context.schemaChanged(catalog)
         showNextVersion()
         if !options.tombstoneRules.isEmpty { maintenance.openedAt = options.wallClock() }
-        guard !isEmpty else {
+        guard !isEmpty || logsWrites else {
             upkeepState = .nothing
             return
         }
@@ -176,6 +179,7 @@ public final class Store {
             renumberedTables = try adoptNewRowNumbers()
             try restoreGuards()
             try openPauses()
+            try openWriteLog()
             problems += try triggersOfOthers()
             notes += try UnsentRows.send(self)
         } catch {
@@ -378,11 +382,13 @@ public final class Store {
         try reloadMemory()
         // Versions of the snapshot's actor whose clocks it had not folded.
         try foldClocksOfFormerIdentity()
+        try openWriteLog()
     }
 
     func reloadCatalog() throws(StoreError) {
         catalog.dropStatements()
         connection.dropStatements()
+        visibleSchemas.forget()
         catalog = try Catalog.load(from: connection)
         options.giveRetentions(to: catalog)
         clocks.noteTombstones()

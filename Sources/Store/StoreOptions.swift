@@ -69,6 +69,9 @@ public struct StoreOptions: Sendable {
     public var feed: CommitFeed?
     /// Bytes of changes that are kept for programs which follow all of them.
     public var historyBytes = 64 << 20
+    /// How long `__patina_writes` says who wrote what, in whole seconds up to a hundred years; nil: nothing is noted there.
+    package var writeLog: Duration?
+    var writeLogEntries = WriteLog.entryLimit
     /// Nanoseconds since 1970.
     public var wallClock: @Sendable () -> Int64 = systemWallClock
     /// The identity of a database that is created now; nil draws one from the system's randomness. An existing database keeps its own.

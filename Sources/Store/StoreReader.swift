@@ -41,6 +41,7 @@ public final class StoreReader {
     private let epoch: SchemaEpoch
     /// The one that the compiled queries are of.
     private var knownEpoch: Int
+    private var visibleSchemas = VisibleSchemas(for: .query)
     private var isClosed = false
 
     init(
@@ -96,6 +97,25 @@ public final class StoreReader {
         return RowCursor(prepared, statement, connection)
     }
 
+    /// As above, for the bearer of a token. What it asks about the schema is answered from its own tables.
+    package func prepare(_ statement: Statement, by bearer: Bearer) throws(StoreError) -> RowCursor {
+        guard !bearer.rights.readsEverything else { return try prepare(statement) }
+        guard !isClosed else { throw .closed }
+        // In this order: what was read of the schema must not be older than the epoch that it is noted for.
+        if epoch.current != knownEpoch { try forgetSchema() }
+        let hold = try SchemaHold(connection)
+        let visible = try visibleSchemas.schema(for: bearer.rights, of: connection, version: hold.version)
+        guard let own = try visible.admit(statement.sql) else {
+            let cursor = try prepare(statement)
+            cursor.held = hold
+            return cursor
+        }
+        try statement.bind(to: own, allowsMissingNames: true)
+        let cursor = RowCursor(own, statement, visible.connection)
+        cursor.held = visible
+        return cursor
+    }
+
     private func compile(_ statement: Statement) throws(StoreError) -> PreparedStatement {
         while true {
             do throws(StoreError) { return try connection.userStatement(statement.sql) } catch {
@@ -109,6 +129,7 @@ public final class StoreReader {
         let current = epoch.current
         connection.dropStatements()
         tables.forgetTables()
+        visibleSchemas.forget()
         // SQLite compares what it knows of the schema with the file when a statement runs, not when one is compiled.
         _ = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = ''")
         knownEpoch = current
@@ -134,6 +155,7 @@ public final class StoreReader {
     public func close() {
         guard !isClosed else { return }
         isClosed = true
+        visibleSchemas.forget()
         clocks.close()
         connection.close()
     }

@@ -342,6 +342,15 @@ struct ConfigurationTests {
         #expect(throws: ConfigurationError.self) { try parse(section + "level = 23") }
     }
 
+    @Test("configuration: how long the log of writes is kept")
+    func writeLog() throws {
+        #expect(try parse(Self.minimal).database.store.writeLog == nil)
+        #expect(try parse(Self.minimal, ["DB__WRITE_LOG": "30d"]).database.store.writeLog == .seconds(2_592_000))
+        for text in ["30", "0s", "-1d", "1.5h", "d", "36501d", "9223372036854775807d"] {
+            #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["DB__WRITE_LOG": text]) }
+        }
+    }
+
     @Test("configuration: retention of tombstones and size of the log")
     func maintenance() throws {
         let plain = try parse(Self.minimal).database

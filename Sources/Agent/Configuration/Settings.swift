@@ -95,6 +95,10 @@ public enum Settings {
             if let size = try reader.integer(key, in: 1...65_536) { new.database.store.historyBytes = Int(size) << 20 }
         },
         Setting(
+            "db.write_log", ours: true, "\"30d\"", fallback: "none",
+            "how long `__patina_writes` says [who wrote what](rights.md#the-log-of-writes): a whole number and `s`, `m`, `h` or `d`"
+        ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.period(key) },
+        Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
             "3600 or more, the same on all nodes: deletions are forgotten when they are so old. No node may then be cut off for more than "
                 + "half of it ([tombstones.md](tombstones.md)). Without it they are remembered for ever. Not for those of `reaper.tables`"

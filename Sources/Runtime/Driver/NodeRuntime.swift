@@ -36,7 +36,7 @@ public final class NodeRuntime: AgentBackend {
     let driver: NodeDriver
     private let transport: any Transport
     let writer: WriterThread
-    private let readers: ReaderPool
+    let readers: ReaderPool
     let subscriptions: SubscriptionThread
     /// Nil for a database that has no log.
     private let checkpoints: CheckpointThread?
@@ -173,10 +173,14 @@ public final class NodeRuntime: AgentBackend {
     /// - Throws: `.busy` when too many wait already, `.interrupted` after the timeout, `.closed` after `shutdown()`, or
     ///   what the database says. Nothing was changed then.
     public func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
+        try await transact(statements, by: nil, timeout: timeout)
+    }
+
+    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
         let id = JobID.next()
         let result: Result<TransactionOutcome, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                transact(id, statements, timeout: timeout) { continuation.resume(returning: $0) }
+                transact(id, statements, by: bearer, timeout: timeout) { continuation.resume(returning: $0) }
                 // The handler below may have run before the transaction was there to be found.
                 if Task.isCancelled { writer.cancel(id) }
             }
@@ -194,9 +198,14 @@ public final class NodeRuntime: AgentBackend {
     public func transact(
         _ statements: [Statement], key: RequestKey? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    ) -> @Sendable () -> Void { transact(statements, key: key, by: nil, timeout: timeout, answer: answer) }
+
+    func transact(
+        _ statements: [Statement], key: RequestKey?, by bearer: Bearer?, timeout: Duration?,
+        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, timeout: timeout) { [self] result in
+        transact(id, statements, key: key, by: bearer, timeout: timeout) { [self] result in
             // What the end of the node took back is worth another try elsewhere.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
@@ -204,10 +213,10 @@ public final class NodeRuntime: AgentBackend {
     }
 
     private func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, timeout: Duration?,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
-        writer.transact(id, statements, key: key, timeout: timeout) { [driver] result in
+        writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [driver] result in
             answer(result)
             // Here, so that the cluster hears of the commits in their order.
             switch result {

@@ -42,9 +42,9 @@ public struct QueryStream: AsyncSequence, Sendable {
 
 extension ReaderPool {
     /// Starts a query whose rows are awaited. The columns are known when this returns.
-    func stream(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> QueryStream {
+    func stream(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?) async throws(StoreError) -> QueryStream {
         let rows = RowBuffer()
-        let handle = QueryHandle(rows: rows, query: query(statement, timeout: timeout, into: rows), pool: self)
+        let handle = QueryHandle(rows: rows, query: query(statement, by: bearer, timeout: timeout, into: rows), pool: self)
         return QueryStream(columns: try await handle.columns(), handle: handle)
     }
 }

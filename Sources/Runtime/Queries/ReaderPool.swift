@@ -69,8 +69,8 @@ final class ReaderPool: Sendable {
     ///
     /// - Parameter timeout: how long it may wait for a connection, then for the first row, and for each that follows; nil: without end.
     /// - Returns: what `cancel` takes.
-    func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> RunningQuery {
-        let query = RunningQuery(statement, timeout: timeout, sink: sink)
+    func query(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, into sink: any RowSink) -> RunningQuery {
+        let query = RunningQuery(statement, by: bearer, timeout: timeout, sink: sink)
         let refusal = submit { state -> StoreError? in
             if state.isStopped { return .closed }
             guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries wait for the database") }

@@ -22,6 +22,8 @@ final class RunningQuery: @unchecked Sendable {
 
     let job = JobID.next()
     let statement: Statement
+    /// Nil: it may read everything.
+    private let bearer: Bearer?
     /// For the wait for a connection, for the first row, and for each that follows; nil: without end.
     let timeout: Duration?
     let sink: any RowSink
@@ -41,8 +43,9 @@ final class RunningQuery: @unchecked Sendable {
         case here
     }
 
-    init(_ statement: Statement, timeout: Duration?, sink: any RowSink) {
+    init(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, sink: any RowSink) {
         self.statement = statement
+        self.bearer = bearer
         self.timeout = timeout
         self.sink = sink
     }
@@ -104,7 +107,8 @@ final class RunningQuery: @unchecked Sendable {
     }
 
     private func open(_ connection: ReaderConnection) throws(StoreError) -> RowCursor {
-        let opened = try connection.reader.prepare(statement)
+        let reader = connection.reader
+        let opened = if let bearer { try reader.prepare(statement, by: bearer) } else { try reader.prepare(statement) }
         cursor = opened
         sink.open(columns: opened.columns)
         return opened

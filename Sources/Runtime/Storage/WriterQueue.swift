@@ -16,6 +16,8 @@ struct WriterJob: Sendable {
     let work: Work
     /// Called instead when the job will not run.
     let abandon: @Sendable (StoreError) -> Void
+    /// Of a transaction; nil: it may do everything.
+    var bearer: Bearer?
 
     var isTransaction: Bool {
         switch work {

@@ -266,7 +266,7 @@ final class WriterThread: Sendable {
     private func shared(_ job: WriterJob, _ statements: [Statement], _ key: RequestKey?) -> SharedTransaction {
         var texts = statements.makeIterator()
         return SharedTransaction(
-            statements, key: key,
+            statements, key: key, by: job.bearer,
             willBegin: { [self] in
                 enter(job)
                 texts = statements.makeIterator()
@@ -306,7 +306,7 @@ final class WriterThread: Sendable {
     ///   - timeout: how long each statement may take, and turning the changes into a version. The commit takes as long as it needs.
     ///   - answer: called once, on the writer thread in the order of the commits, or at once when the transaction is refused.
     func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, timeout: Duration?,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         if let timeout, timeout <= .zero { return answer(.failure(.interrupted)) }
@@ -314,7 +314,7 @@ final class WriterThread: Sendable {
             if case .failure(let error) = result, error.isFatal { fatal.complete(error) }
             answer(result)
         }
-        submit(WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }), to: .local)
+        submit(WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer), to: .local)
     }
 
     /// Runs `body` with the store and gives what it gives.

@@ -8,9 +8,9 @@ import PatinaStore
 /// The thread that keeps the results of followed queries up to date and tells their clients.
 final class SubscriptionThread: Sendable {
     private enum Command: Sendable {
-        case subscribe(JobID, SubscriptionRequest, any SubscriptionSink)
-        case follow(JobID, String, any TableSink)
-        case followChanges(JobID, UInt64?, any ChangeFeedSink)
+        case subscribe(JobID, SubscriptionRequest, any SubscriptionSink, Bearer?)
+        case follow(JobID, String, any TableSink, Bearer?)
+        case followChanges(JobID, UInt64?, any ChangeFeedSink, Bearer?)
         case resume(Subscriptions.ClientNumber)
         case finish(UInt64, LongRunResult, took: Duration)
         case leave(JobID)
@@ -126,9 +126,11 @@ final class SubscriptionThread: Sendable {
             case .commands(let commands):
                 for command in commands {
                     switch command {
-                    case .subscribe(let id, let request, let sink): clients[id] = subscriptions.subscribe(request, sink)
-                    case .follow(let id, let table, let sink): clients[id] = subscriptions.follow(table, sink)
-                    case .followChanges(let id, let last, let sink): clients[id] = subscriptions.followChanges(after: last, sink)
+                    case .subscribe(let id, let request, let sink, let bearer):
+                        clients[id] = subscriptions.subscribe(request, sink, by: bearer)
+                    case .follow(let id, let table, let sink, let bearer): clients[id] = subscriptions.follow(table, sink, by: bearer)
+                    case .followChanges(let id, let last, let sink, let bearer):
+                        clients[id] = subscriptions.followChanges(after: last, sink, by: bearer)
                     case .resume(let number): subscriptions.resume(number)
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
@@ -229,9 +231,9 @@ final class SubscriptionThread: Sendable {
 
     private static func refuse(_ command: Command, _ reason: String) {
         switch command {
-        case .subscribe(_, _, let sink): sink.refuse(.unavailable(reason))
-        case .follow(_, _, let sink): sink.refuse(.unavailable(reason))
-        case .followChanges(_, _, let sink): sink.refuse(.unavailable(reason))
+        case .subscribe(_, _, let sink, _): sink.refuse(.unavailable(reason))
+        case .follow(_, _, let sink, _): sink.refuse(.unavailable(reason))
+        case .followChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .summarize(let told): told.complete(nil)
         case .resume, .finish, .leave: break
         }
@@ -240,16 +242,18 @@ final class SubscriptionThread: Sendable {
     // MARK: From any thread
 
     /// - Returns: what ends the stream when its client is gone.
-    func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
-        submit { .subscribe($0, request, sink) }
+    func subscribe(_ request: SubscriptionRequest, by bearer: Bearer? = nil, into sink: any SubscriptionSink) -> @Sendable () -> Void {
+        submit { .subscribe($0, request, sink, bearer) }
     }
 
     /// As above, for the keys of a table's rows.
-    func follow(_ table: String, into sink: any TableSink) -> @Sendable () -> Void { submit { .follow($0, table, sink) } }
+    func follow(_ table: String, by bearer: Bearer? = nil, into sink: any TableSink) -> @Sendable () -> Void {
+        submit { .follow($0, table, sink, bearer) }
+    }
 
     /// As above, for all changes. The store has to keep its history.
-    func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
-        submit { .followChanges($0, last, sink) }
+    func followChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
+        submit { .followChanges($0, last, sink, bearer) }
     }
 
     /// Nil when the thread has ended.

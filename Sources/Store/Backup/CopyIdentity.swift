@@ -57,6 +57,7 @@ struct CopyIdentity {
             if try DatabaseFormat.read(connection) >= 6 { try connection.execute("DELETE FROM __patina_contacts") }
             try ChangeHistory.end(connection)
             try RequestLog.empty(connection)
+            try WriteLog.empty(connection)
         }
     }
 

@@ -32,6 +32,9 @@ final class CaptureContext {
     /// Notes what changes in tables that somebody follows; nil when nobody can.
     @exclusivity(unchecked) var recorder: ChangeRecorder?
     private var isCapturing = false
+    /// Whose transaction runs, and what it may know; nil: everything.
+    @exclusivity(unchecked) var bearer: Bearer?
+    @exclusivity(unchecked) var visible: VisibleSchema?
 
     private let connection: OpaquePointer
     private let exactValues = ExactValues()

@@ -13,12 +13,27 @@ final class KeySource {
     private static let smallest: Int64 = 1 << 32
     private static let end: Int64 = 1 << 53
 
+    private struct Counter {
+        /// Tells it from the others.
+        var salt: [UInt64] = []
+        var jumps: UInt64 = 0
+        var next: Int64 = 0
+
+        mutating func jump(_ seed: [UInt64]) {
+            jumps += 1
+            let hash = (seed + [jumps] + salt).withUnsafeBytes { keyHash($0) }
+            next = KeySource.smallest + Int64(hash % UInt64(KeySource.end - KeySource.smallest))
+        }
+    }
+
     private let connection: Connection
     private let context: CaptureContext
     /// Of this opening: its actor, generation and time.
     private let seed: [UInt64]
-    private var jumps: UInt64 = 0
-    private var next: Int64 = 0
+    private var shared = Counter()
+    /// For tokens that may not read everything, one for each table by its name: from the gaps between the keys of one they could count the
+    /// rows of the others.
+    private var separate: [String: Counter] = [:]
     /// What looks for a key in a table, by the table's id.
     private var lookups: [Int64: String] = [:]
 
@@ -26,7 +41,7 @@ final class KeySource {
         self.connection = connection
         self.context = context
         seed = [actor.high, actor.low, generation, UInt64(bitPattern: wall)]
-        jump()
+        shared.jump(seed)
         let code = sqlite3_create_function_v2(
             connection.handle, Self.function, 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, Unmanaged.passUnretained(self).toOpaque(),
             { call, _, arguments in
@@ -37,24 +52,26 @@ final class KeySource {
         guard code == SQLITE_OK else { throw connection.error(code, sql: nil) }
     }
 
-    private func jump() {
-        jumps += 1
-        let hash = (seed + [jumps]).withUnsafeBytes { keyHash($0) }
-        next = Self.smallest + Int64(hash % UInt64(Self.end - Self.smallest))
+    private func answer(_ call: OpaquePointer, _ table: Int64) {
+        guard context.visible != nil, let name = context.catalog?.table(withID: table)?.name else { return answer(call, table, &shared) }
+        var counter = separate[name] ?? Counter(salt: name.utf8.map { UInt64($0) })
+        if counter.jumps == 0 { counter.jump(seed) }
+        answer(call, table, &counter)
+        separate[name] = counter
     }
 
-    private func answer(_ call: OpaquePointer, _ table: Int64) {
+    private func answer(_ call: OpaquePointer, _ table: Int64, _ counter: inout Counter) {
         do throws(StoreError) {
             let lookup = try lookup(table)
             while true {
-                let key = next
-                next += 1
-                if next >= Self.end { jump() }
+                let key = counter.next
+                counter.next += 1
+                if counter.next >= Self.end { counter.jump(seed) }
                 try lookup.bind(1, key)
                 let isTaken = try lookup.step()
                 lookup.reset()
                 if !isTaken { return sqlite3_result_int64(call, key) }
-                jump()
+                counter.jump(seed)
             }
         } catch {
             sqlite3_result_error(call, error.description, -1)

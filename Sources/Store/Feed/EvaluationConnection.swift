@@ -12,6 +12,7 @@ package final class EvaluationConnection {
     private let end: PreparedStatement
     private let limit = WorkLimit()
     private let sortsOnDisk: Bool
+    private var visibleSchemas = VisibleSchemas(for: .following)
     /// Steps of SQLite's machine between two looks at the limit. One step may copy a large value, so there are few.
     private static let workStep: Int32 = 250
 
@@ -81,6 +82,7 @@ package final class EvaluationConnection {
 
     /// The tables whose changes a `CommitFeed` tells: the replicated ones, and `__patina_members`.
     package func tables() throws(StoreError) -> [QueryTable] {
+        visibleSchemas.forget()
         let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
         var known: [String] = []
         while try names.step() { known.append(names.text(0)) }
@@ -176,6 +178,14 @@ package final class EvaluationConnection {
         /// With the values in the parameters' places.
         package var expanded: String
         package var columns: [String]
+    }
+
+    /// Throws unless a token may follow the query.
+    package func admit(_ sql: String, _ rights: Rights) throws(StoreError) {
+        let hold = try SchemaHold(connection)
+        defer { withExtendedLifetime(hold) {} }
+        let visible = try visibleSchemas.schema(for: rights, of: connection, version: hold.version)
+        _ = try QueryMemory.countedForFollowing { () throws(StoreError) in try visible.admit(sql) }
     }
 
     /// Compiles a user's query. Throws `StoreError` for what SQLite does not take, and `.statementRefused` for what cannot be followed.

@@ -10,7 +10,7 @@ public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
     case tombstones
     /// Removes the key lists of versions of which nothing is left.
     case keyLists
-    /// Gives free pages back to the file system.
+    /// Removes what is too old from the log of writes, and gives free pages back to the file system.
     case vacuum
     /// Writes down which versions are known although nothing of them won.
     case ledger
@@ -49,7 +49,7 @@ extension Store {
                 if try removeKeyLists() { return true }
                 if catalog.mayHaveHeld { upkeepState.held = HeldCursor(isThorough: true) }
                 return false
-            case .vacuum: return try vacuum()
+            case .vacuum: return try pruneWriteLog() ? true : vacuum()
             case .ledger:
                 try writePostponedRanges()
                 return false

@@ -17,7 +17,7 @@ struct RequestLog {
     func find(_ key: RequestKey, _ digest: Fingerprint) throws(StoreError) -> TransactionOutcome? {
         guard try exists else { return nil }
         let query = try connection.statement("SELECT digest, answer FROM \(Self.table) WHERE key = ?1")
-        try query.bind(1, text: key.text)
+        try key.bind(1, of: query)
         defer { query.clear() }
         guard try query.step() else { return nil }
         guard query.blob(0) == Self.bytes(digest) else { throw .keyOfAnotherTransaction }
@@ -46,7 +46,7 @@ struct RequestLog {
             try connection.makeGuards(Self.table)
         }
         let insert = try connection.statement("INSERT INTO \(Self.table) (key, digest, at, answer) VALUES (?1, ?2, ?3, ?4)")
-        try insert.bind(1, text: key.text)
+        try key.bind(1, of: insert)
         try insert.bind(2, blob: Self.bytes(digest))
         try insert.bind(3, now / 1_000_000)
         try insert.bind(4, blob: answer)

@@ -29,7 +29,7 @@ struct SchemaMaker {
         ("INTEGER", .integer), ("INT", .integer), ("TEXT", .text), ("REAL", .real), ("BLOB", .blob), ("ANY", .anything),
     ]
 
-    private mutating func table(number: Int) -> TableDefinition {
+    mutating func table(number: Int) -> TableDefinition {
         var table = TableDefinition(name: number == 0 ? random.pick(Self.names) : "t\(number)")
         let isStrict = random.chance(20)
         if random.chance(35) {

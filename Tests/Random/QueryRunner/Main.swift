@@ -3,13 +3,14 @@ import PatinaFeeds
 import RandomQueries
 
 /// Follows random queries on all processors: `random-queries [COUNT [FIRST-SEED [MUTANT]]]`. Prints how many were followed and the first
-/// failures; exits with 1 when there are any.
+/// failures; exits with 1 when there are any. With `rights` in place of a mutant the cases are those of `FollowedRightsCase`.
 @main
 enum Main {
     static func main() async throws {
         let arguments = CommandLine.arguments.dropFirst()
         let numbers = arguments.compactMap { UInt64($0) }
         let mutant = arguments.compactMap { EvaluationMutant(rawValue: $0) }.first
+        let isOfRights = arguments.contains("rights")
         let (count, first) = (numbers.first ?? 50_000, numbers.dropFirst().first ?? 0)
         let last = first + (count + UInt64(QueryCase.queries) - 1) / UInt64(QueryCase.queries)
         let workers = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
@@ -20,7 +21,7 @@ enum Main {
                 group.addTask {
                     var outcomes: [QueryCase.Outcome] = []
                     for seed in stride(from: first + UInt64(worker), to: last, by: workers) {
-                        outcomes.append(try QueryCase(seed: seed, mutant: mutant).run())
+                        outcomes.append(try isOfRights ? FollowedRightsCase(seed: seed).run() : QueryCase(seed: seed, mutant: mutant).run())
                         if (seed - first) % 500 == 0, seed > first { note("\((seed - first) * UInt64(QueryCase.queries)) of \(count)\n") }
                     }
                     return outcomes

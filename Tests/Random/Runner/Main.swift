@@ -1,21 +1,22 @@
 import Glibc
 import RandomCases
 
-/// Runs random cases on all processors: `random-cases [COUNT [FIRST-SEED]]`. Prints how many schemas were accepted, the reasons of the
-/// others, and the first cases that failed; exits with 1 when there are any.
+/// Runs random cases on all processors: `random-cases [COUNT [FIRST-SEED]] [rights]`. Prints how many schemas were accepted, the reasons
+/// of the others, and the first cases that failed; exits with 1 when there are any. With `rights` they are those of `RightsCase`.
 @main
 enum Main {
     static func main() async {
         let numbers = CommandLine.arguments.dropFirst().compactMap { UInt64($0) }
         let (count, first) = (numbers.first ?? 10_000, numbers.dropFirst().first ?? 0)
         let workers = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
+        let isOfRights = CommandLine.arguments.contains("rights")
         var tally = Tally()
         await withTaskGroup(of: Tally.self) { group in
             for worker in 0..<workers {
                 group.addTask {
                     var tally = Tally()
                     for seed in stride(from: first + worker, to: first + count, by: Int(workers)) {
-                        tally.add(RandomCase.run(seed: seed))
+                        tally.add(isOfRights ? RightsCase.run(seed: seed).verdict : RandomCase.run(seed: seed))
                         if (seed - first) % 5_000 == 0, seed > first { note("\(seed - first) of \(count)\n") }
                     }
                     return tally

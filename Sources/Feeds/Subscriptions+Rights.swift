@@ -1,0 +1,105 @@
+import PatinaProtocol
+import PatinaStore
+
+extension SubscriptionRefusal {
+    private static let forbiddenMark = "forbidden: "
+
+    /// A refusal for lack of rights. No case of its own: whoever told all of them apart before still does.
+    package static func forbidden(_ reason: String) -> SubscriptionRefusal { .query(forbiddenMark + reason) }
+
+    /// The token lacks a right, or the request names a table that the token does not know.
+    package var isForbidden: Bool { if case .query(let reason) = self { reason.hasPrefix(Self.forbiddenMark) } else { false } }
+}
+
+/// Clients with tokens. Those that may follow the same query share it with each other, and with those who need no token.
+extension Subscriptions {
+    /// As `subscribe`. A subscription that the token may not follow is one that nobody knows.
+    package func subscribe(_ request: SubscriptionRequest, _ sink: any SubscriptionSink, by bearer: Bearer?) -> ClientNumber? {
+        guard let rights = bearer?.rights, !rights.followsEverything else { return subscribe(request, sink) }
+        var request = request
+        do throws(SubscriptionRefusal) {
+            switch request.target {
+            case .query(let query): try admit(query, rights)
+            case .id(let id):
+                if let known = subscription(id), (try? admit(known.query, rights)) != nil { break }
+                guard let query = request.otherwise else { throw SubscriptionRefusal.unknown(id) }
+                try admit(query, rights)
+                request = SubscriptionRequest(.query(query))
+            }
+        } catch {
+            sink.refuse(error)
+            return nil
+        }
+        guard let number = subscribe(request, sink) else { return nil }
+        if owners[number] != nil { restricted.append((number, rights)) }
+        return number
+    }
+
+    private func admit(_ query: Statement, _ rights: Rights) throws(SubscriptionRefusal) {
+        do throws(StoreError) { try evaluator.connection.admit(query.sql, rights) } catch {
+            if error.isForbidden { throw .forbidden(error.description) }
+            throw error.isFatal ? .storage(error.description) : .query(error.description)
+        }
+        // A plan takes each word for a table that could be one: `SELECT 1 AS x` would be followed only where there is an x.
+        let schema = evaluator.schema
+        let views = schema.views.filter { rights.mayFollow($0.key) }
+        guard QueryText(query.sql).mentioned(of: schema.tables, views: views).contains(where: rights.mayFollow) else {
+            throw .query(Self.withoutTables)
+        }
+    }
+
+    /// Ends the streams of those whose queries mean other tables in the schema of the open snapshot than when they were admitted.
+    func admitAgain() throws(StoreError) {
+        let version = try evaluator.connection.schemaVersion()
+        guard version != admittedSchema else { return }
+        for (number, rights) in restricted {
+            guard let subscription = owners[number] else { continue }
+            do throws(StoreError) { try evaluator.connection.admit(subscription.query.sql, rights) } catch {
+                if error.isPassing || error.isFatal { throw error }
+                subscription.clients.first { $0.number == number }?.sink.end(.failed(error.description))
+                let refusal: SubscriptionRefusal = error.isForbidden ? .forbidden(error.description) : .query(error.description)
+                starting.first { $0.client.number == number }?.client.sink.refuse(refusal)
+                leave(number)
+            }
+        }
+        admittedSchema = version
+    }
+
+    /// As `follow`.
+    package func follow(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
+        guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return follow(table, sink) }
+        sink.refuse(.forbidden("no such table: \(table), or this token may not follow it"))
+        return nil
+    }
+
+    /// As `followChanges`, for the tables that the token may follow.
+    package func followChanges(after last: UInt64?, _ sink: any ChangeFeedSink, by bearer: Bearer?) -> ClientNumber {
+        let number = followChanges(after: last, sink)
+        if let rights = bearer?.rights, !rights.followsEverything { changeClients.last?.rights = rights }
+        return number
+    }
+}
+
+extension Rights {
+    /// What the token is told of the parts of one commit. Its last change is the last one that the token gets.
+    func shown(_ parts: [(part: ChangeFeedPart, end: UInt64)]) -> [(part: ChangeFeedPart, end: UInt64)] {
+        var shown: [(part: ChangeFeedPart, end: UInt64)] = []
+        var commit: UInt64?
+        for (part, end) in parts.reversed() {
+            switch part {
+            case .position: shown.append((part, end))
+            case .missing(let tables, let id):
+                let own = tables.filter(mayFollow)
+                guard !own.isEmpty else { continue }
+                commit = id
+                shown.append((.missing(tables: own, id: id), end))
+            case .changes(let events):
+                var own = events.filter { mayFollow($0.table.name) }
+                guard let last = commit ?? own.last?.id, !own.isEmpty else { continue }
+                for index in own.indices { own[index].commit = last }
+                shown.append((.changes(own), end))
+            }
+        }
+        return shown.reversed()
+    }
+}

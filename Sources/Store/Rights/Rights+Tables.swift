@@ -1,0 +1,80 @@
+import CSQLite
+
+extension Rights {
+    /// Those of the one token for everything. No named token has its name.
+    package static let everything: Rights = {
+        var rights = Rights(name: "(everything)")
+        (rights.read, rights.write, rights.follow, rights.administers) = (.all, .all, .all, true)
+        return rights
+    }()
+
+    /// What the log of writes calls whoever showed no token.
+    package static let nobody = "(none)"
+
+    private static let members = "__patina_members"
+
+    /// Most of the node's own tables have values of all others. Of them, an administrator who may not read everything gets those that
+    /// have none.
+    package func mayRead(_ table: String) -> Bool {
+        guard Self.isOfNode(table) else { return read.lists(table) }
+        return administers && [Self.members, WriteLog.table].contains(folded(table))
+    }
+
+    package func mayWrite(_ table: String) -> Bool { !Self.isOfNode(table) && write.lists(table) }
+
+    package func mayFollow(_ table: String) -> Bool {
+        Self.isOfNode(table) ? administers && folded(table) == Self.members : follow.lists(table)
+    }
+
+    /// That the table exists, and its definition.
+    package func mayKnow(_ table: String) -> Bool { mayRead(table) || mayWrite(table) || mayFollow(table) }
+
+    package var readsEverything: Bool { administers && read == .all }
+    package var followsEverything: Bool { administers && follow == .all }
+    package var followsNothing: Bool { !administers && follow == .named([]) }
+    var transactsFreely: Bool { readsEverything && write == .all }
+
+    /// Whatever the tokens are called.
+    func allowsTheSame(as other: Rights) -> Bool {
+        administers == other.administers && read.isSpelled(as: other.read) && write.isSpelled(as: other.write)
+            && follow.isSpelled(as: other.follow)
+    }
+
+    private static func isOfNode(_ table: String) -> Bool {
+        SchemaReader.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
+    }
+}
+
+// By bytes: names that Swift calls equal may spell a letter in two ways, which are two tables for SQLite.
+extension Rights.Tables {
+    fileprivate func lists(_ table: String) -> Bool {
+        guard case .named(let names) = self else { return true }
+        let table = folded(table)
+        return names.contains { $0.utf8.elementsEqual(table.utf8) }
+    }
+
+    fileprivate func isSpelled(as other: Self) -> Bool {
+        guard case .named(let ours) = self, case .named(let theirs) = other else { return self == other }
+        return ours.elementsEqual(theirs) { $0.utf8.elementsEqual($1.utf8) }
+    }
+}
+
+/// Who asks. Requests carry one pointer, which is nil for those without a token.
+package final class Bearer: Sendable {
+    package let rights: Rights
+
+    package init(_ rights: Rights) { self.rights = rights }
+}
+
+extension StoreError {
+    /// SQLITE_AUTH_USER, which SQLite itself does not give.
+    private static let forbiddenCode = SQLITE_AUTH | 1 << 8
+
+    /// A refusal for lack of rights. No case of its own: whoever told all of them apart before still does.
+    package static func forbidden(_ reason: String, sql: String?) -> StoreError {
+        .sqlite(code: forbiddenCode, message: reason, sql: sql)
+    }
+
+    /// The token lacks a right, or the statement names a table that the token does not know.
+    package var isForbidden: Bool { if case .sqlite(Self.forbiddenCode, _, _) = self { true } else { false } }
+}

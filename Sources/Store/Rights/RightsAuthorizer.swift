@@ -1,0 +1,117 @@
+import CSQLite
+
+/// Tells reading from writing among the tables of a `VisibleSchema`, and notes what a statement reads.
+final class RightsAuthorizer {
+    /// False while the schema is copied.
+    var isWatching = false
+    /// Why the statement that was compiled last is refused.
+    private(set) var refusal: StoreError?
+    private(set) var readsSchema = false
+    var readsRows = false
+    /// The table into which the statement inserts although it may not read it.
+    private(set) var blindInsert: String?
+
+    private let rights: Rights
+    private let purpose: VisibleSchema.Purpose
+    private var sql = ""
+    /// Folded names of the tables and views that are there, and of those that have a trigger which is not.
+    private var present: Set<[UInt8]> = []
+    private var unwritable: Set<[UInt8]> = []
+
+    /// Those that tell of the schema or of the library. The others tell of the file, which has all tables.
+    private static let pragmas: Set<String> = [
+        "collation_list", "compile_options", "database_list", "encoding", "foreign_key_list", "function_list", "index_info", "index_list",
+        "index_xinfo", "pragma_list", "table_info", "table_list", "table_xinfo",
+    ]
+    private static let schemaTables: Set<String> = ["sqlite_master", "sqlite_schema", "sqlite_temp_master", "sqlite_temp_schema"]
+
+    init(_ rights: Rights, for purpose: VisibleSchema.Purpose) { (self.rights, self.purpose) = (rights, purpose) }
+
+    func install(_ connection: OpaquePointer) {
+        sqlite3_set_authorizer(
+            connection,
+            { context, action, first, second, _, _ in
+                guard let context else { return SQLITE_DENY }
+                let authorizer = Unmanaged<RightsAuthorizer>.fromOpaque(context).takeUnretainedValue()
+                guard authorizer.isWatching, let refusal = authorizer.judge(action, first, second) else { return SQLITE_OK }
+                authorizer.refusal = authorizer.refusal ?? refusal
+                return SQLITE_DENY
+            }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    func begin(_ sql: String) { (self.sql, refusal, readsSchema, readsRows, blindInsert) = (sql, nil, false, false, nil) }
+
+    // MARK: Tables
+
+    private static func key(_ table: String) -> [UInt8] { Array(folded(table).utf8) }
+
+    func add(_ table: String) { present.insert(Self.key(table)) }
+    func remove(_ table: String) { present.remove(Self.key(table)) }
+    func has(_ table: String) -> Bool { present.contains(Self.key(table)) }
+    func forbidWriting(_ table: String) { unwritable.insert(Self.key(table)) }
+    func mayRead(_ table: String) -> Bool { purpose == .following ? rights.mayFollow(table) : rights.mayRead(table) }
+
+    // MARK: Refusals
+
+    func refusal(toRead table: String) -> StoreError {
+        .forbidden("this token may not \(purpose == .following ? "follow" : "read") the table \(table)", sql: sql)
+    }
+
+    /// For a statement of a kind that is not for the purpose.
+    var refusalOfKind: StoreError {
+        switch purpose {
+        case .query: .forbidden("this token may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
+        case .transaction: .forbidden("this token may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
+        case .following: .statementRefused(message: "only a SELECT can be followed", sql: sql)
+        }
+    }
+
+    private func judge(_ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?) -> StoreError? {
+        let name = first.map { String(cString: $0) } ?? ""
+        switch action {
+        case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
+        case SQLITE_READ: return judgeReading(name, column: second.map { String(cString: $0) } ?? "")
+        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: return judgeWriting(name, isInsert: action == SQLITE_INSERT)
+        case SQLITE_FUNCTION:
+            guard let second else { return refusalOfKind }
+            if let reason = AllowedSQL.refusal(of: second) { return .statementRefused(message: reason, sql: sql) }
+            guard String(cString: second) == "total_changes" else { return nil }
+            return .forbidden("total_changes() counts the rows of all tables: this token may call changes()", sql: sql)
+        case SQLITE_PRAGMA: return purpose == .query && Self.pragmas.contains(folded(name)) ? nil : refusalOfKind
+        // The store judges these as it does for everybody.
+        case SQLITE_TRANSACTION, SQLITE_SAVEPOINT: return purpose == .transaction ? nil : purpose == .query ? .notReadOnly : refusalOfKind
+        default: return refusalOfKind
+        }
+    }
+
+    private func judgeReading(_ table: String, column: String) -> StoreError? {
+        let name = folded(table)
+        if has(name) { return mayRead(name) ? nil : refusal(toRead: table) }
+        if Self.schemaTables.contains(name) {
+            // SQLite says that of the rowid when it connects a table function.
+            if column != "ROWID" { readsSchema = true }
+            return nil
+        }
+        if name.hasPrefix("pragma_") {
+            readsSchema = true
+            return Self.pragmas.contains(String(name.dropFirst("pragma_".count))) ? nil : refusal(toRead: table)
+        }
+        if name.hasPrefix("sqlite_") { return refusal(toRead: table) }
+        // A part of the query of which no column is used. `QueryAuthorizer` takes it for the table of that name, if there is one.
+        guard purpose == .following, !QueryAuthorizer.tableFunctions.contains(name) else { return nil }
+        return .statementRefused(message: "the query uses no column of \(table): name one, as in count(column)", sql: sql)
+    }
+
+    private func judgeWriting(_ table: String, isInsert: Bool) -> StoreError? {
+        // SQLite says so when it connects a table function, and refuses by itself a statement that does write there.
+        if Self.schemaTables.contains(table) { return nil }
+        guard purpose == .transaction else { return purpose == .query ? .notReadOnly : refusalOfKind }
+        guard rights.mayWrite(table), !unwritable.contains(Self.key(table)) else {
+            return .forbidden("this token may not write the table \(table)", sql: sql)
+        }
+        if mayRead(table) { return nil }
+        guard isInsert else { return .forbidden("this token may not read the table \(table), as UPDATE and DELETE do", sql: sql) }
+        blindInsert = blindInsert ?? table
+        return nil
+    }
+}

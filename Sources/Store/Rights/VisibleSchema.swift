@@ -1,0 +1,274 @@
+import CSQLite
+import Glibc
+
+/// An empty database with the tables that a token may know, and nothing else. Each of its statements is compiled here first.
+///
+/// SQLite's authorizer alone would not do: it is asked after names were looked up, so that errors tell which tables and columns there are,
+/// and not at all for `USING`, `NATURAL JOIN` and `INSERT INTO a SELECT * FROM b`. Here a forbidden table does not exist, so no error can
+/// depend on it; and what compiles here means the same tables in the real database. Statements about the schema are answered from here.
+///
+/// Belongs to one connection, and to one version of its schema.
+final class VisibleSchema {
+    enum Purpose { case query, transaction, following }
+
+    let rights: Rights
+    let purpose: Purpose
+    let connection: Connection
+    private let authorizer: RightsAuthorizer
+    /// Root pages of the tables that may be known and not read, and of their indexes.
+    private var unreadable: [Int64: String] = [:]
+    private var sequencePage: Int64?
+    /// Tables that are not here, and have the name of a table function, which here would stand in for them.
+    private var hiddenFunctions: [String] = []
+    /// The texts of all triggers, folded; empty when there are none.
+    private var triggers: [UInt8] = []
+    /// Texts that have passed, and their bytes.
+    private var passed: Set<[UInt8]> = []
+    private var passedBytes = 0
+
+    /// Beyond it all are forgotten.
+    static let passedByteLimit = 128 << 10
+    /// Bytes of a value and of a pattern in a statement about the schema: nothing interrupts a LIKE.
+    private static let (longestValue, longestPattern): (Int32, Int32) = (4 << 20, 250)
+
+    /// - Parameter real: its schema is read, in the snapshot in which the statements will run.
+    init(_ rights: Rights, for purpose: Purpose, of real: Connection) throws(StoreError) {
+        (self.rights, self.purpose) = (rights, purpose)
+        authorizer = RightsAuthorizer(rights, for: purpose)
+        connection = try Connection.scratch()
+        _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0)
+        try connection.execute("PRAGMA page_size = 512")
+        try connection.execute("PRAGMA temp_store = MEMORY")
+        if purpose == .transaction { connection.nextVersion = { () throws(StoreError) in 0 } }
+        AllowedSQL.dropModules(of: connection)
+        try QueryFunctions.install(on: connection)
+        authorizer.install(connection.handle)
+        // Whoever ends a query knows the real connection only.
+        sqlite3_progress_handler(connection.handle, 1_000, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
+        try copy(try Definition.all(of: real))
+        try connection.execute("PRAGMA query_only = ON")
+        authorizer.isWatching = true
+    }
+
+    deinit { connection.close() }
+
+    // MARK: The copy
+
+    private struct Definition {
+        let type: String, name: String, table: String, sql: String
+
+        /// By name: the order in which they were made would tell of others.
+        static func all(of real: Connection) throws(StoreError) -> [Definition] {
+            let listed = try real.prepareUncached(
+                "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE sql IS NOT NULL "
+                    + "AND (type IN ('table', 'view') OR instr(name, '\(Table.guardInfix)') = 0) ORDER BY name")
+            var all: [Definition] = []
+            while try listed.step() {
+                all.append(Definition(type: listed.text(0), name: listed.text(1), table: listed.text(2), sql: listed.text(3)))
+            }
+            return all
+        }
+    }
+
+    private func copy(_ all: [Definition]) throws(StoreError) {
+        // What a virtual table reads nobody can tell.
+        for table in all where table.type == "table" && rights.mayKnow(table.name) && !table.sql.hasPrefix("CREATE VIRTUAL") {
+            if try make(ForeignKeyClauses.removing(from: table.sql) { !rights.mayKnow($0) }) { authorizer.add(table.name) }
+        }
+        for index in all where index.type == "index" && authorizer.has(index.table) { _ = try make(index.sql) }
+        let pages = try connection.prepareUncached("SELECT rootpage, tbl_name FROM sqlite_schema")
+        while try pages.step() {
+            if pages.text(1) == "sqlite_sequence" {
+                sequencePage = pages.integer(0)
+            } else if !authorizer.mayRead(pages.text(1)) {
+                unreadable[pages.integer(0)] = pages.text(1)
+            }
+        }
+        let functions = QueryAuthorizer.tableFunctions.union(AllowedSQL.modules)
+        hiddenFunctions = all.filter { ["table", "view"].contains($0.type) && !authorizer.has($0.name) }.map { folded($0.name) }
+            .filter(functions.contains)
+        let tables = all.filter { $0.type == "trigger" && purpose == .transaction && authorizer.has($0.table) }
+        try copyViews(all.filter { $0.type == "view" && authorizer.mayRead($0.name) })
+        for trigger in tables {
+            if try !make(trigger.sql) { authorizer.forbidWriting(trigger.table) }
+            triggers += folded(trigger.sql).utf8
+        }
+    }
+
+    /// A view has the rights of who asks: one that needs more is not there, nor are those that are made of it.
+    private func copyViews(_ granted: [Definition]) throws(StoreError) {
+        var views: [Definition] = []
+        for view in granted where try make(view.sql) {
+            authorizer.add(view.name)
+            views.append(view)
+        }
+        var count = Int.max
+        while views.count < count {
+            count = views.count
+            for view in views {
+                if try isReadable(view) { continue }
+                try connection.execute("DROP VIEW \(quoted(view.name))")
+                authorizer.remove(view.name)
+                views.removeAll { $0.name.utf8.elementsEqual(view.name.utf8) }
+            }
+        }
+    }
+
+    private func isReadable(_ view: Definition) throws(StoreError) -> Bool {
+        authorizer.isWatching = true
+        defer { authorizer.isWatching = false }
+        do throws(StoreError) {
+            return try inspect("SELECT * FROM \(quoted(view.name))", beside: Array(folded(view.sql).utf8)) == nil
+        } catch {
+            if error.isPassing { throw error }
+            return false
+        }
+    }
+
+    /// False for what needs a function or a collation of another program.
+    private func make(_ sql: String) throws(StoreError) -> Bool {
+        do throws(StoreError) {
+            try connection.execute(sql)
+            return true
+        } catch {
+            if error.isPassing { throw error }
+            return false
+        }
+    }
+
+    // MARK: Statements
+
+    /// Throws unless the token may run the statement.
+    ///
+    /// - Returns: nil when it is for the real database. For a query about the schema, the statement that answers it here.
+    @discardableResult
+    func admit(_ sql: String) throws(StoreError) -> PreparedStatement? {
+        let text = Array(sql.utf8)
+        if passed.contains(text) { return nil }
+        connection.boundValues(true)
+        if !triggers.isEmpty { _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0) }
+        if let own = try inspect(sql, beside: []) {
+            sqlite3_limit(connection.handle, SQLITE_LIMIT_LENGTH, Self.longestValue)
+            sqlite3_limit(connection.handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, Self.longestPattern)
+            return own
+        }
+        if !triggers.isEmpty { try inspectTriggers(of: sql) }
+        guard text.count <= StatementCache.longestText else { return nil }
+        if passedBytes + text.count > Self.passedByteLimit { (passed, passedBytes) = ([], 0) }
+        passed.insert(text)
+        passedBytes += text.count
+        return nil
+    }
+
+    /// Triggers have the rights of who writes. What one lacks is not said: it would be the name of another table.
+    private func inspectTriggers(of sql: String) throws(StoreError) {
+        _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
+        do throws(StoreError) { _ = try inspect(sql, beside: triggers) } catch {
+            throw error.isPassing ? error : .forbidden("the statement fires a trigger that does what this token may not", sql: sql)
+        }
+    }
+
+    /// - Parameter beside: folded text that is compiled along with the statement.
+    private func inspect(_ sql: String, beside: [UInt8]) throws(StoreError) -> PreparedStatement? {
+        authorizer.begin(sql)
+        let prepared: PreparedStatement
+        do throws(StoreError) { prepared = try connection.userStatement(sql) } catch { throw authorizer.refusal ?? explained(error, sql) }
+        let compiled = Array(prepared.sql.utf8)
+        var scanner = SQLScanner(compiled)
+        var first = scanner.next()
+        while first?.kind == .symbol(UInt8(ascii: ";")) { first = scanner.next() }
+        // By a list: of `DROP TABLE IF EXISTS x` the authorizer hears only where there is an x.
+        switch first.map({ scanner.text(of: $0) }) ?? "" {
+        case "SELECT", "VALUES", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE": break
+        case "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "COMMIT", "END": return nil
+        case "PRAGMA" where purpose == .query: return prepared
+        // Without QUERY PLAN it shows addresses of the process.
+        case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
+        default: throw authorizer.refusalOfKind
+        }
+        if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
+        let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)
+        guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }
+        guard purpose == .query else { throw .forbidden("this token can read the schema in queries only", sql: sql) }
+        guard !authorizer.readsRows else {
+            throw .forbidden("this token cannot read the schema and rows in one statement: ask for each in its own", sql: sql)
+        }
+        return prepared
+    }
+
+    /// Looks at what the compiled program opens, for what the authorizer is not told. Throws for a table that may not be read.
+    ///
+    /// - Parameter mentions: folded text in which each name stands that the program uses. It does not name virtual tables itself.
+    private func readsSchema(_ text: String, mentions: [UInt8], _ sql: String) throws(StoreError) -> Bool {
+        func isMentioned(_ name: String) -> Bool { memmem(mentions, mentions.count, name, name.utf8.count) != nil }
+        let (hasPragma, hidden) = (isMentioned("pragma_"), hiddenFunctions.first(where: isMentioned))
+        guard !unreadable.isEmpty || hasPragma || hidden != nil || isMentioned("sqlite_") else { return authorizer.readsSchema }
+        let program = try connection.prepareUncached("EXPLAIN " + text)
+        var readsSchema = authorizer.readsSchema
+        while try program.step() {
+            switch program.text(1) {
+            case "VOpen":
+                if let hidden { throw Self.unknown(hidden, sql) }
+                if hasPragma { readsSchema = true }
+            case "OpenRead", "ReopenIdx":
+                let page = program.integer(3)
+                if page == 1 {
+                    readsSchema = true
+                } else if page == sequencePage {
+                    // AUTOINCREMENT opens it, too.
+                    if isMentioned("sqlite_sequence") { throw authorizer.refusal(toRead: "sqlite_sequence") }
+                } else if let table = unreadable[page] {
+                    throw authorizer.refusal(toRead: table)
+                } else {
+                    authorizer.readsRows = true
+                }
+            default: break
+            }
+        }
+        return readsSchema
+    }
+
+    /// A table that the token's rights name is simply not there; of any other it is not said whether it is.
+    private func explained(_ error: StoreError, _ sql: String) -> StoreError {
+        let prefix = "no such table: "
+        guard case .sqlite(_, let message, _) = error, message.utf8.starts(with: prefix.utf8) else { return error }
+        let name = message.utf8.dropFirst(prefix.utf8.count)
+        let bare = String(decoding: name.starts(with: "main.".utf8) ? name.dropFirst(5) : name, as: UTF8.self)
+        return rights.mayKnow(bare) ? error : Self.unknown(String(decoding: name, as: UTF8.self), sql)
+    }
+
+    private static func unknown(_ table: String, _ sql: String) -> StoreError {
+        .forbidden("no such table: \(table), or this token has no right to it", sql: sql)
+    }
+}
+
+/// The visible schemas of one connection, for the tokens that used it last.
+struct VisibleSchemas {
+    /// Tokens with the same rights count as one.
+    static let limit = 16
+
+    private let purpose: VisibleSchema.Purpose
+    /// The one that was used last is at the end.
+    private var known: [VisibleSchema] = []
+    private(set) var version: Int64?
+
+    init(for purpose: VisibleSchema.Purpose) { self.purpose = purpose }
+
+    /// - Parameter version: of the schema, in the snapshot that `real` has open.
+    mutating func schema(for rights: Rights, of real: Connection, version: Int64) throws(StoreError) -> VisibleSchema {
+        if version != self.version { (known, self.version) = ([], version) }
+        if let place = known.lastIndex(where: { $0.rights.allowsTheSame(as: rights) }) {
+            known.append(known.remove(at: place))
+            return known[known.count - 1]
+        }
+        // It stays with the connection, and is no statement's memory.
+        let made = try QueryMemory.forPages {
+            Result { () throws(StoreError) in try VisibleSchema(rights, for: purpose, of: real) }
+        }.get()
+        if known.count == Self.limit { known.removeFirst() }
+        known.append(made)
+        return made
+    }
+
+    mutating func forget() { (known, version) = ([], nil) }
+}

@@ -1,0 +1,144 @@
+import CSQLite
+import PatinaProtocol
+
+/// Who wrote how many rows of which table, written with each local version in one commit. It has no values, and belongs to this node alone.
+struct WriteLog {
+    static let table = "__patina_writes"
+    /// Entries of about 50 bytes and two names. Beyond it the oldest go before their time.
+    static let entryLimit: Int64 = 10_000_000
+    /// After so many entries twice as many of the oldest are looked at, so that what has become too much shrinks.
+    static let pruningInterval: Int64 = 64
+
+    struct Counts {
+        /// Its place in the catalog.
+        let table: Int
+        var inserted = 0
+        var updated = 0
+        var deleted = 0
+    }
+
+    let connection: Connection
+    let lifetime: Duration
+    var entryLimit = WriteLog.entryLimit
+
+    static func exists(_ connection: Connection) throws(StoreError) -> Bool {
+        try connection.integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = '\(table)')") != 0
+    }
+
+    static func make(_ connection: Connection) throws(StoreError) {
+        try connection.execute(
+            """
+            CREATE TABLE \(table) (
+                id INTEGER PRIMARY KEY, at INTEGER NOT NULL, token TEXT NOT NULL, version INTEGER NOT NULL, table_name TEXT NOT NULL,
+                inserted INTEGER NOT NULL, updated INTEGER NOT NULL, deleted INTEGER NOT NULL)
+            """)
+        try connection.makeGuards(table)
+    }
+
+    /// Empties the log of a database that another node will have.
+    static func empty(_ connection: Connection) throws(StoreError) {
+        if try exists(connection) { try connection.execute("DELETE FROM \(table)") }
+    }
+
+    /// What statements did and was not taken back, by table, in the order in which they came to them.
+    static func counts(of events: [CaptureBuffer.Event]) -> [Counts] {
+        var (all, place, next): ([Counts], Int, Int) = ([], 0, 0)
+        while next < events.count {
+            let event = events[next]
+            next += 1
+            if case .undone(let count) = event.kind {
+                next += Int(count)
+                continue
+            }
+            if all.isEmpty || all[place].table != event.table {
+                place = all.firstIndex { $0.table == event.table } ?? all.count
+                if place == all.count { all.append(Counts(table: event.table)) }
+            }
+            switch event.kind {
+            case .insert: all[place].inserted += 1
+            case .update, .move: all[place].updated += 1
+            case .delete: all[place].deleted += 1
+            case .undone: break
+            }
+        }
+        return all
+    }
+
+    /// - Parameter now: milliseconds since 1970.
+    func record(_ all: [Counts], of tables: [Table], by token: String, version: UInt64, now: Int64) throws(StoreError) {
+        let insert = try connection.statement("INSERT INTO __patina_writes VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7)")
+        for counts in all {
+            try insert.bind(1, now)
+            try insert.bind(2, text: token)
+            try insert.bind(3, version)
+            try insert.bind(4, text: tables[counts.table].name)
+            try insert.bind(5, counts.inserted)
+            try insert.bind(6, counts.updated)
+            try insert.bind(7, counts.deleted)
+            try insert.run()
+            let id = sqlite3_last_insert_rowid(connection.handle)
+            if id % Self.pruningInterval == 0 { try prune(atMost: 2 * Int(Self.pruningInterval), now: now) }
+        }
+    }
+
+    private static let isDue = "(at < ?1 OR id <= (SELECT max(id) FROM __patina_writes) - ?2)"
+
+    private func bindBounds(to statement: PreparedStatement, now: Int64) throws(StoreError) {
+        try statement.bind(1, now - lifetime.components.seconds * 1_000)
+        try statement.bind(2, entryLimit)
+    }
+
+    /// Whether one of the `count` oldest entries has to go.
+    func needsPruning(among count: Int, now: Int64) throws(StoreError) -> Bool {
+        let oldest = try connection.statement(
+            "SELECT 1 FROM (SELECT id, at FROM __patina_writes ORDER BY id LIMIT ?3) WHERE \(Self.isDue) LIMIT 1")
+        try bindBounds(to: oldest, now: now)
+        try oldest.bind(3, count)
+        defer { oldest.reset() }
+        return try oldest.step()
+    }
+
+    func prune(atMost count: Int, now: Int64) throws(StoreError) {
+        let removal = try connection.statement(
+            "DELETE FROM __patina_writes WHERE id IN (SELECT id FROM __patina_writes ORDER BY id LIMIT ?3) AND \(Self.isDue)")
+        try bindBounds(to: removal, now: now)
+        try removal.bind(3, count)
+        try removal.run()
+    }
+}
+
+extension Store {
+    private var writeLog: WriteLog? {
+        options.writeLog.map { WriteLog(connection: connection, lifetime: $0, entryLimit: options.writeLogEntries) }
+    }
+
+    /// Makes the table where a log is to be kept and there is none.
+    func openWriteLog() throws(StoreError) {
+        guard logsWrites, try !WriteLog.exists(connection) else { return }
+        try write(changesMemory: true) { () throws(StoreError) in
+            try WriteLog.make(connection)
+            try reloadCatalog()
+        }
+    }
+
+    /// As `flush`, with entries in the log.
+    func flushLogging(_ results: [StatementResult]) throws(StoreError) -> TransactionOutcome {
+        let counts = WriteLog.counts(of: context.buffer.events)
+        let outcome = try flush(results)
+        guard let version = outcome.version else { return outcome }
+        context.setCapturing(false)
+        defer { context.setCapturing(true) }
+        let token = context.bearer?.rights.name ?? Rights.nobody
+        try writeLog?.record(counts, of: catalog.tables, by: token, version: version, now: options.wallClock() / 1_000_000)
+        return outcome
+    }
+
+    /// One step, for a node at which nobody writes. False when nothing had to go.
+    func pruneWriteLog() throws(StoreError) -> Bool {
+        guard let log = writeLog else { return false }
+        let now = options.wallClock() / 1_000_000
+        guard try log.needsPruning(among: Self.maintenanceRows, now: now) else { return false }
+        try write { () throws(StoreError) in try log.prune(atMost: Self.maintenanceRows, now: now) }
+        return true
+    }
+}

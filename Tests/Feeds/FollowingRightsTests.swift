@@ -1,0 +1,108 @@
+import PatinaProtocol
+import RandomQueries
+import Testing
+
+@testable import PatinaFeeds
+@testable import PatinaStore
+
+/// Goal: a token follows its tables, and learns nothing of the others.
+@Suite("Following with rights")
+struct FollowingRightsTests {
+    private let node: FollowingNode
+    private let token: Bearer
+
+    /// Unchecked: a test has one thread.
+    private final class Keys: TableSink, @unchecked Sendable {
+        var refusal: SubscriptionRefusal?
+
+        func open(_ id: SubscriptionID) {}
+        func refuse(_ refusal: SubscriptionRefusal) { self.refusal = refusal }
+        func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState { .ready }
+        func end(_ reason: SubscriptionEnd) {}
+    }
+
+    init() throws {
+        node = try FollowingNode(
+            ["mine", "shown", "secret"].map { "CREATE TABLE \($0) (id INTEGER PRIMARY KEY NOT NULL, v);" }.joined(separator: "\n"))
+        var rights = Rights(name: "token")
+        (rights.read, rights.follow) = (.named(["shown"]), .named(["mine", "seen"]))
+        token = Bearer(rights)
+    }
+
+    private func follow(_ request: SubscriptionRequest) -> ReplayingClient {
+        let client = ReplayingClient()
+        _ = node.subscriptions.subscribe(request, client, by: token)
+        node.turn()
+        return client
+    }
+
+    private func follow(_ query: String) -> ReplayingClient { follow(SubscriptionRequest(.query(Statement(query)))) }
+
+    @Test("following with rights: a subscription is shared and resumed by those who may follow its tables, and by nobody else")
+    func shared() throws {
+        let (own, other) = (try #require(node.follow("SELECT * FROM mine").id), try #require(node.follow("SELECT * FROM secret").id))
+        let clients = [follow("SELECT * FROM mine"), follow(SubscriptionRequest(.id(own)))]
+        try node.write("INSERT INTO mine VALUES (1, 1)")
+        node.turn()
+        for client in clients { #expect(client.id == own && client.events.count == 1) }
+        for table in ["secret", "shown", "absent"] { #expect(follow("SELECT * FROM \(table)").refusal?.isForbidden == true) }
+        #expect(follow("SELECT wrong FROM mine").refusal == .query("no such column: wrong"))
+        #expect(follow(SubscriptionRequest(.id(other))).refusal == .unknown(other))
+        #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM mine"))).id == own)
+        #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM secret"))).refusal?.isForbidden == true)
+    }
+
+    @Test("following with rights: a stream ends when its view comes to mean a forbidden table")
+    func changed() throws {
+        try node.store.connection.execute("CREATE VIEW seen AS SELECT v FROM mine")
+        let query = "SELECT seen.v FROM seen, mine"
+        let (client, free) = (follow(query), node.follow(query))
+        #expect(client.id != nil)
+        for sql in ["DROP VIEW seen", "CREATE VIEW seen AS SELECT v FROM secret"] { try node.store.connection.execute(sql) }
+        try node.write("INSERT INTO secret VALUES (1, 'secret')", "INSERT INTO mine VALUES (1, 1)")
+        node.turn()
+        #expect(client.events == [] && client.end == .failed("no such table: seen"))
+        #expect(free.events.count == 1)
+    }
+
+    @Test("following with rights: keys of a table")
+    func keys() {
+        for table in ["mine", "secret", "absent", "__patina_members"] {
+            let sink = Keys()
+            _ = node.subscriptions.follow(table, sink, by: token)
+            #expect(sink.refusal?.isForbidden == (table == "mine" ? nil : true))
+        }
+    }
+
+    @Test("following with rights: the feed has the token's tables, and its commits end with their last change")
+    func feed() throws {
+        try node.store.keepChangeHistory()
+        let reader = ChangeHistoryTests.Reader()
+        _ = node.subscriptions.followChanges(after: nil, reader, by: token)
+        node.turn()
+        try node.write("INSERT INTO secret VALUES (7, 1)")
+        try node.write("INSERT INTO mine VALUES (1, 1), (2, 1)", "INSERT INTO secret VALUES (8, 1)")
+        try node.write("DELETE FROM mine WHERE id = 1")
+        node.turn()
+        #expect(reader.text == ["+1", "+2", "-1"])
+        #expect(reader.events.map { $0.id == $0.commit } == [false, true, true])
+        #expect(token.rights.shown([(.missing(tables: ["secret"], id: 9), 9)]).isEmpty)
+        guard case .missing(let tables, _)? = token.rights.shown([(.missing(tables: ["mine", "secret"], id: 9), 9)]).first?.part else {
+            Issue.record("the token is not told to read its table again")
+            return
+        }
+        #expect(tables == ["mine"])
+    }
+
+    @Test("following with rights: random queries get the same from databases that differ in a forbidden table, unless it is allowed")
+    func random() throws {
+        var total = QueryCase.Outcome()
+        for seed: UInt64 in 0..<30 {
+            let outcome = try FollowedRightsCase(seed: seed).run()
+            #expect(outcome.failure == nil)
+            total.add(outcome)
+        }
+        #expect(total.followed > 50 && total.refused > 50)
+        #expect(try FollowedRightsCase(seed: 0, leaks: true).run().failure?.contains("differ") == true)
+    }
+}

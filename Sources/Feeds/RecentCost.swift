@@ -9,10 +9,13 @@ struct RecentCost {
     private var present = Duration.zero
     /// Nil in the first window.
     private var former: Duration?
+    /// Since the first run.
+    private(set) var total = Duration.zero
 
     mutating func add(_ work: Duration, now: Instant) {
         advance(to: now)
         present += work
+        total += work
     }
 
     /// For each second that has passed. A query that is younger than that has had one.

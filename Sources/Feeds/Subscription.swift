@@ -140,6 +140,8 @@ final class SubscriptionClient {
     var opening: Opening?
     /// The sink asked for a rest.
     var isBusy = false
+    /// When it did so last.
+    var busySince = Instant.zero
 
     struct Opening {
         var columns: [String]?

@@ -50,7 +50,7 @@ extension Subscriptions {
             while !client.isBusy, let part = try nextPart(for: client, of: subscription) {
                 switch client.sink.send(part, resume: { [resumed, number = client.number] in resumed(number) }) {
                 case .ready: break
-                case .full: client.isBusy = true
+                case .full: (client.isBusy, client.busySince) = (true, now())
                 case .gone: return leave(client.number)
                 }
             }

@@ -21,6 +21,8 @@ public final class Subscriptions {
     private var nextNumber: Int64 = 1
     var nextClient: ClientNumber = 1
     public internal(set) var work = SubscriptionWork()
+    /// What those have cost that are gone.
+    var formerCost = Duration.zero
     /// Set by tests alone.
     public var mutant: EvaluationMutant? { didSet { evaluator.mutant = mutant } }
     /// Where queries run that take long; nil: all run here, as in a simulation.
@@ -243,6 +245,7 @@ public final class Subscriptions {
         for client in subscription.clients { owners[client.number] = nil }
         subscription.clients = []
         stopLongRun(of: subscription)
+        if !subscription.isRemoved { formerCost += subscription.cost.total }
         subscription.isRemoved = true
         count(subscription)
         all.removeAll { $0 === subscription }

@@ -194,6 +194,7 @@ extension Store {
         forgottenHeld = HeldTotals()
         if !context.buffer.isEmpty {
             let next = try nextVersion()
+            tally?.enter(site: ownSite, timestamp)
             context.setCapturing(false)
             let chunkBytes = options.limits.chunkBytes / (chaos.point(.chunksSmall) ? 16 : 1)
             // So large a transaction would fill the overlay by itself: its clocks go to their tables.
@@ -217,7 +218,7 @@ extension Store {
         if chaos.point(.foldedEarly) { try clocks.fold() } else { try makeRoom(rows: folded.rows.count) }
         let writer = TransactionWriter(
             buffer: context.buffer, folded: folded, tables: catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true)
-        guard let written = try writer.writeClocks() else { return }
+        guard let written = try writer.writeClocks(tally) else { return }
         try forgetHeld(overwrittenBy: folded)
         let keys: [UInt8]
         if folded.rows.count > KeyPages.rowLimit {

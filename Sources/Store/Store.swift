@@ -25,6 +25,8 @@ public final class Store {
     let keySource: KeySource
     let sites: SiteTable
     let overlay = ClockOverlay()
+    /// Nil in simulations, where nobody asks.
+    let tally: WriteTally?
     /// Moves when a change of the schema is committed.
     private let schemaEpoch = SchemaEpoch()
     private(set) var hasNewSchema = false
@@ -155,12 +157,14 @@ public final class Store {
         self.location = location
         self.options = options
         logsWrites = options.writeLog != nil
+        tally = options.simulated ? nil : WriteTally()
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
         self.connection = connection
         self.context = context
         context.recorder = options.feed.map { ChangeRecorder($0) }
         clock = HybridClock()
         context.schemaChanged(catalog)
+        tally?.follow(catalog)
         showNextVersion()
         if !options.tombstoneRules.isEmpty { maintenance.openedAt = options.wallClock() }
         guard !isEmpty || logsWrites else {
@@ -230,7 +234,7 @@ public final class Store {
     public func readers() throws(StoreError) -> ReaderSource {
         try checkUsable()
         try shareMemory()
-        return ReaderSource(location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes)
+        return ReaderSource(location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes, activity: tally?.activity)
     }
 
     /// Lets others at a database in memory that was this connection's alone.
@@ -333,6 +337,7 @@ public final class Store {
     func beginWriting() throws(StoreError) {
         try refreshStaleMemory()
         try connection.statement(.begin).run()
+        tally?.clear()
         files.willWrite(connection, numbers.reservation)
         try noticeOtherWriters()
         if let recorder = context.recorder { try beginRecording(recorder) }
@@ -340,6 +345,7 @@ public final class Store {
 
     func commitWriting() throws(StoreError) {
         try commitTold()
+        tally?.commit(sites)
         if hasNewSchema || hasNewStatistics {
             (hasNewSchema, hasNewStatistics) = (false, false)
             schemaEpoch.advance()
@@ -379,6 +385,7 @@ public final class Store {
         }
         ownSite = site
         try reloadCatalog()
+        tally?.follow(catalog, areReplaced: true)
         try reloadMemory()
         // Versions of the snapshot's actor whose clocks it had not folded.
         try foldClocksOfFormerIdentity()
@@ -399,6 +406,7 @@ public final class Store {
         schemaEpoch.advance()
         hasNewSchema = true
         context.schemaChanged(catalog)
+        tally?.follow(catalog)
     }
 
     func reloadLedger() throws(StoreError) {

@@ -7,8 +7,11 @@ public struct ReaderSource: Sendable {
     let options: StoreOptions
     private let epoch: SchemaEpoch
     private let notes: LedgerNotes
+    /// Nil in simulations.
+    package let activity: TableActivity?
 
-    init(location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes) {
+    init(location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?) {
+        self.activity = activity
         self.location = location
         self.options = options
         self.epoch = epoch

@@ -15,6 +15,11 @@ package struct NodeReading: Hashable, Sendable {
         package var lastWriter: ActorID?
         /// Milliseconds since 1970.
         package var lastWritten: Int64?
+        /// Cells that were written here, and cells of others that won here, since the start. A deletion counts as one.
+        package var localCells: UInt64 = 0
+        package var remoteCells: UInt64 = 0
+        /// Rows of others with a cell that lost against, or overrode, another value that was written without knowledge of it.
+        package var conflicts: UInt64 = 0
 
         package init(name: String) { self.name = name }
     }
@@ -42,6 +47,13 @@ package struct NodeReading: Hashable, Sendable {
     package var subscriptions: [Subscription] = []
     package var databaseBytes: UInt64 = 0
     package var logBytes: UInt64 = 0
+    /// Of all subscriptions since the start, those that are gone included.
+    package var subscriptionCost = Duration.zero
+    /// Memory that their results take.
+    package var resultBytes: UInt64 = 0
+    /// Clients that follow the keys of a table, and those that follow all changes.
+    package var tableFollowers = 0
+    package var changeFollowers = 0
 
     package init() {}
 }

@@ -56,6 +56,18 @@ struct Intake: Sendable {
     var hasGroups: Bool { !groups.isEmpty || inHand.contains(where: \.isTogether) }
     func contains(_ id: ChunkID) -> Bool { !pending.isEmpty && pending.contains(id) }
 
+    /// Chunks that wait, and the changes in them. A chunk that sync brought may lack some of its range; each takes a byte at least.
+    var queued: (chunks: Int, changes: UInt64) {
+        var (chunks, changes): (Int, UInt64) = (0, 0)
+        func add(_ chunk: Chunk) {
+            chunks += 1
+            changes += min(chunk.id.sequences.upperBound - chunk.id.sequences.lowerBound, UInt64(chunk.body.count)) + 1
+        }
+        for chunk in waiting { add(chunk) }
+        for group in groups { for chunk in group.chunks { add(chunk) } }
+        return (chunks, changes)
+    }
+
     mutating func offer(_ chunk: Chunk) -> Verdict {
         guard pending.count - together < limits.pendingChunks else { return contains(chunk.id) ? .pending : .full(.pendingChunks) }
         // A chunk larger than the bound is taken when it is alone, or it would never be.

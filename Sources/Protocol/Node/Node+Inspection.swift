@@ -24,6 +24,9 @@ extension Node {
     /// Where the node looks for its cluster at present.
     package var bootstrap: [Address] { membership.bootstrap }
 
+    /// What of other nodes the store has not been given yet.
+    package var waitingForStore: (chunks: Int, changes: UInt64) { intake.queued }
+
     /// Those that are open, whoever began them.
     package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) }
 

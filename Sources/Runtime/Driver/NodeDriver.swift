@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -75,6 +76,8 @@ final class NodeDriver: @unchecked Sendable {
     private(set) var keeper: AddressKeeper?
     /// The configuration names others, or the node knew some when it ended last.
     private(set) var expectsOthers = false
+    /// Those of its figures that are sums.
+    private(set) var counted = NodeFigures()
     private var isRepeatingAudit = false
     /// What is known of absent versions will be written soon.
     private var isKeepingAbsent = false
@@ -223,6 +226,7 @@ final class NodeDriver: @unchecked Sendable {
         notePause(now: now)
         if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
         watch?.merged(lags, among: members, now: now)
+        for each in lags { counted.commitLag.record(each.lag) }
         deliverWritten(.stored(token, result))
     }
 
@@ -369,6 +373,7 @@ final class NodeDriver: @unchecked Sendable {
             waits.confirmed(number, confirmation)
         case .memberLeft, .refuted, .versionApplied, .malformed, .chunkRefused, .storeFailed: break
         }
+        counted.add(notice)
         configuration.observe?(notice)
     }
 

@@ -38,6 +38,8 @@ public final class NodeRuntime: AgentBackend {
     let writer: WriterThread
     let readers: ReaderPool
     let subscriptions: SubscriptionThread
+    let census: TableCensus
+    let refusedWrites = Mutex<[NodeFigures.Refusal: UInt64]>([:])
     /// Nil for a database that has no log.
     private let checkpoints: CheckpointThread?
     /// Nil when nothing is recorded.
@@ -62,6 +64,7 @@ public final class NodeRuntime: AgentBackend {
         self.driver = driver
         self.transport = transport
         writer = opened.writer
+        census = TableCensus(opened.readers, wallClock: configuration.store.wallClock)
         self.checkpoints = checkpoints
         self.readers = readers
         self.subscriptions = subscriptions
@@ -216,7 +219,8 @@ public final class NodeRuntime: AgentBackend {
         _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
-        writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [driver] result in
+        writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self, driver] result in
+            if case .failure(let error) = result { refusedWrites.withLock { $0[NodeFigures.Refusal(error), default: 0] += 1 } }
             answer(result)
             // Here, so that the cluster hears of the commits in their order.
             switch result {
@@ -358,6 +362,7 @@ public final class NodeRuntime: AgentBackend {
     private func end() async {
         // Queries first: they hold connections, and their consumers are going away. Their rows are nobody's commits.
         async let queriesEnded = readers.close(atMost: Patience.readers)
+        async let censusEnded = census.close(atMost: Patience.readers)
         await writer.drain(atMost: Patience.commits)
         if await !subscriptions.close(atMost: Patience.subscriptions) { logger.warning("the subscriptions did not end in time") }
         // The loop has the events of all commits by now, so the farewell goes out after the last broadcast.
@@ -372,6 +377,7 @@ public final class NodeRuntime: AgentBackend {
         if let recorder, await !recorder.close(atMost: Patience.recording) { logger.warning("the recording did not end in time") }
         // The writer last: the last connection to close empties the write-ahead log.
         if await !queriesEnded { logger.warning("a query did not end in time") }
+        if await !censusEnded { logger.warning("counting rows did not end in time") }
         if let checkpoints, await !checkpoints.close(atMost: Patience.checkpoint) { logger.warning("a checkpoint did not end in time") }
         if await !writer.close(atMost: Patience.store) { logger.warning("the database did not close in time") }
         watchdog.stop()

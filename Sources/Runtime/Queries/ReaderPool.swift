@@ -30,6 +30,8 @@ final class ReaderPool: Sendable {
         var reading: [ReaderConnection] = []
         /// Jobs that threads have taken so far.
         var taken: UInt64 = 0
+        /// Queries that were asked for so far.
+        var begun: UInt64 = 0
         var supervision = Supervision.none
         var isStopped = false
         /// No query begins; they wait.
@@ -73,6 +75,7 @@ final class ReaderPool: Sendable {
         let query = RunningQuery(statement, by: bearer, timeout: timeout, sink: sink)
         let refusal = submit { state -> StoreError? in
             if state.isStopped { return .closed }
+            state.begun &+= 1
             guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries wait for the database") }
             state.queries.append(query)
             return nil

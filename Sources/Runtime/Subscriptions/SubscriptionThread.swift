@@ -15,6 +15,7 @@ final class SubscriptionThread: Sendable {
         case finish(UInt64, LongRunResult, took: Duration)
         case leave(JobID)
         case summarize(OneShot<[SubscriptionSummary]?>)
+        case weigh(OneShot<Void>)
     }
 
     private struct State: Sendable {
@@ -25,6 +26,9 @@ final class SubscriptionThread: Sendable {
         var isInTurn = false
         var isStopping = false
         var longQueries: LongQueries?
+        /// What the thread has said last, and the question that it has not answered yet.
+        var load = FollowingLoad()
+        var weighing: OneShot<Void>?
         /// What was committed before the snapshot that was opened; with an error when there is none.
         var snapshot: (commits: [CommittedChanges], error: StoreError?)?
     }
@@ -41,7 +45,7 @@ final class SubscriptionThread: Sendable {
     private static let rest = Duration.microseconds(200)...Duration.milliseconds(8)
     /// After a turn in which the database could not be read.
     private static let restAfterFailure = Duration.milliseconds(50)
-    /// For long queries, when all ends.
+    /// For long queries, when all ends; and for the thread, when somebody wants to know its load.
     private static let patience = Duration.milliseconds(200)
 
     private let state = Monitor(State())
@@ -135,6 +139,10 @@ final class SubscriptionThread: Sendable {
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
                     case .summarize(let told): told.complete(subscriptions.summaries())
+                    case .weigh(let told):
+                        let load = subscriptions.loads()
+                        state.withLock { ($0.load, $0.weighing) = (load, nil) }
+                        told.complete(())
                     }
                 }
                 // Commands that keep coming must not keep commits waiting.
@@ -235,6 +243,7 @@ final class SubscriptionThread: Sendable {
         case .follow(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .followChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .summarize(let told): told.complete(nil)
+        case .weigh(let told): told.complete(())
         case .resume, .finish, .leave: break
         }
     }
@@ -261,6 +270,19 @@ final class SubscriptionThread: Sendable {
         let told = OneShot<[SubscriptionSummary]?>()
         send(.summarize(told))
         return await told.wait() ?? nil
+    }
+
+    /// Where the thread is busy for long, what it said the time before.
+    func loads() async -> FollowingLoad {
+        let (told, isNew) = state.withLock { state in
+            let isNew = state.weighing == nil
+            let told = state.weighing ?? OneShot<Void>()
+            state.weighing = told
+            return (told, isNew)
+        }
+        if isNew { send(.weigh(told)) }
+        _ = await told.wait(atMost: Self.patience)
+        return state.withLock { $0.load }
     }
 
     private func submit(_ command: (JobID) -> Command) -> @Sendable () -> Void {

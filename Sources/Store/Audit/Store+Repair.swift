@@ -24,6 +24,7 @@ extension Store {
                 if doubt != nil { return }
                 context.stopCapturing()
                 defer { context.setCapturing(true) }
+                tally?.noteRepair(table.place)
                 try remove(wanted, key, from: table)
                 var repair = RowRepair(store: self, table: table, key: key, wanted: wanted)
                 // Half of a row is worse than the wrong one.

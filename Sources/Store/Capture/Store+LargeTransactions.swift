@@ -19,7 +19,7 @@ extension Store {
             sequence = folded.nextSequence
             let writer = TransactionWriter(
                 buffer: buffer, folded: folded, tables: catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: false)
-            guard let written = try writer.writeClocks() else { continue }
+            guard let written = try writer.writeClocks(tally) else { continue }
             last = written.lastSequence
             try forgetHeld(overwrittenBy: folded)
             try writer.listKeys(in: &keys)

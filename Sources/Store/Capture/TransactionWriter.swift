@@ -17,7 +17,7 @@ struct TransactionWriter {
 
     /// Writes the clocks and tombstones to their tables or, in the order in which they are to be replayed, into a log. Returns the log,
     /// unless everything went to the tables, and the last sequence number; nil when the transaction, all in all, wrote nothing.
-    func writeClocks() throws(StoreError) -> (clocks: [UInt8]?, lastSequence: UInt64)? {
+    func writeClocks(_ tally: WriteTally?) throws(StoreError) -> (clocks: [UInt8]?, lastSequence: UInt64)? {
         var log = logsClocks ? ClockLog(rows: min(folded.rows.count, Self.directInserts)) : ClockLog()
         let insertsAlone =
             folded.rows.count >= Self.directInserts && folded.rows.allSatisfy { $0.freshSequence != nil && $0.origin == .none }
@@ -47,9 +47,12 @@ struct TransactionWriter {
         var record: [UInt8] = []
         record.reserveCapacity(Self.recordBytes)
         var batch = ClockBatch(clocks)
+        var run = WriteTally.Run()
         for row in folded.rows where isTouched(row) {
             let table = tables[row.table]
-            last = max(last ?? 0, lastSequence(of: row))
+            let written = sequences(of: row)
+            last = max(last ?? 0, written.last)
+            run.add(row, cells: written.count, to: tally)
             guard row.exists else {
                 guard let sentinel = row.sentinel else { preconditionFailure("a deleted row has a sentinel") }
                 if logsClocks {
@@ -74,6 +77,7 @@ struct TransactionWriter {
             }
         }
         try batch.finish()
+        run.end(in: tally)
         return last.map { (log.bytes.isEmpty ? nil : log.bytes, $0) }
     }
 
@@ -83,15 +87,16 @@ struct TransactionWriter {
         return row.cells.contains { folded.wrote($0.clock) }
     }
 
-    private func lastSequence(of row: PendingRow) -> UInt64 {
-        var last: UInt64 = 0
-        if let sentinel = row.sentinel, folded.wrote(sentinel) { last = sentinel.sequence }
+    /// The last sequence number that the transaction gave to the row, and how many it gave.
+    private func sequences(of row: PendingRow) -> (last: UInt64, count: Int) {
+        var (last, count): (UInt64, Int) = (0, 0)
+        if let sentinel = row.sentinel, folded.wrote(sentinel) { (last, count) = (sentinel.sequence, 1) }
         if let fresh = row.freshSequence {
-            let count = UInt64(tables[row.table].columns.count)
-            return count == 0 ? last : fresh + count - 1
+            let columns = tables[row.table].columns.count
+            return (columns == 0 ? last : fresh + UInt64(columns) - 1, count &+ columns)
         }
-        for cell in row.cells where folded.wrote(cell.clock) { last = max(last, cell.clock.sequence) }
-        return last
+        for cell in row.cells where folded.wrote(cell.clock) { (last, count) = (max(last, cell.clock.sequence), count &+ 1) }
+        return (last, count)
     }
 
     private func encode(_ row: PendingRow, _ table: Table, into record: inout [UInt8]) {
@@ -221,7 +226,7 @@ struct TransactionWriter {
         var next: UInt64 = 0
         for row in folded.rows where isTouched(row) {
             guard firstSequence(of: row) >= next else { return false }
-            next = lastSequence(of: row) + 1
+            next = sequences(of: row).last + 1
         }
         return true
     }

@@ -55,6 +55,9 @@ public enum QueryMemory {
         return patina_sqlite3_config_malloc(&methods) == SQLITE_OK && PageCaches.install()
     }()
 
+    /// What all statements have together at present.
+    package static var usedBytes: Int { used.load(ordering: .relaxed) }
+
     /// What SQLite takes within `body` counts.
     public static func counted<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
         try run(as: .query, body)

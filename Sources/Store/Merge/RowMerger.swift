@@ -26,6 +26,7 @@ struct RowMerger {
     var reversesTies = false
     /// As cr-sqlite, for the replay of what was recorded of it; see `Merge.merge`.
     var keepsMissedValues = false
+    var tally: WriteTally?
     private(set) var keys = KeyListBuilder()
     /// How many changes won, counted as cr-sqlite does.
     private(set) var impact = 0
@@ -84,19 +85,27 @@ struct RowMerger {
         if let window, try !mayMerge(row, table, &local, window) { return }
         var values: PreparedStatement?
         defer { values?.reset() }
-        let (rowid, held) = (local.rowid ?? 0, local.held)
+        let (rowid, held, wasThere) = (local.rowid ?? 0, local.held, local.rowid != nil)
+        var isConflict = false
+        func present(_ column: Int) throws(StoreError) -> Value {
+            if let held = held.first(where: { $0.column == column }) { return held.value }
+            if let values { return values.value(Int32(column)) }
+            let read = try table.statements(.readValues)
+            values = read
+            _ = try table.bindRow(read, rowid, key)
+            return try read.step() ? read.value(Int32(column)) : .null
+        }
         let decision = try Merge.merge(
             into: &local.clock, row, site: site, version: version, sites: clocks.sites.actors, reversesTies: reversesTies,
             keepsMissedValues: keepsMissedValues,
             localValue: { (column: Int) throws(StoreError) -> Value in
-                if let held = held.first(where: { $0.column == column }) { return held.value }
-                if let values { return values.value(Int32(column)) }
-                let read = try table.statements(.readValues)
-                values = read
-                _ = try table.bindRow(read, rowid, key)
-                return try read.step() ? read.value(Int32(column)) : .null
+                // Asked for where column versions are equal: both writers changed the same state.
+                let value = try present(column)
+                if !isConflict { isConflict = row.cells.contains { $0.column == column && $0.value.mergeOrdering(to: value) != .equal } }
+                return value
             })
         values?.reset()
+        if isConflict { tally?.noteConflict(table.place) }
         expectsNewRows = decision.action == .insert
         impact += decision.impact
         guard decision.changesClock else { return }
@@ -104,6 +113,8 @@ struct RowMerger {
             local.clock.sentinel = SentinelClock(site: site, version: version, sequence: existence)
         }
         if let reason = try write(decision, row, table, key, &local) { return try hold(row, table, existence, reason) }
+        let growth = (local.rowid == nil ? 0 : 1) - (wasThere ? 1 : 0)
+        tally?.note(table.place, rows: min(1, decision.impact), cells: decision.impact, growth: growth, isLocal: false)
         let keyRange = 0..<row.key.count
         guard local.clock.exists else {
             guard let sentinel = local.clock.sentinel else { preconditionFailure("a deleted row has a sentinel") }
@@ -180,6 +191,7 @@ struct RowMerger {
         try clocks.write(table, rowid: rowid, row.key, keyRange, record: record, isNew: true)
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
         impact += row.cells.count
+        tally?.note(table.place, rows: 1, cells: row.cells.count, growth: 1, isLocal: false)
         return true
     }
 
@@ -199,6 +211,7 @@ struct RowMerger {
     mutating func noteWritten(_ table: Table, rowid: Int64, key: UnsafeRawBufferPointer, cells: Int) {
         keys.addRow(table, rowid: rowid, key: key)
         impact += cells
+        tally?.note(table.place, rows: 1, cells: cells, growth: 0, isLocal: false)
     }
 
     /// The list of the rows that were merged since the last call.
@@ -228,7 +241,9 @@ struct RowMerger {
                 if done == start || done < rows.upperBound && inserted.rows[done].body == body { break }
             }
             try batch.finish()
-            return done - rows.lowerBound
+            let count = done - rows.lowerBound
+            tally?.note(table.place, rows: count, cells: count * table.columns.count, growth: count, isLocal: false)
+            return count
         } catch {
             throw Self.failure(error, table)
         }

@@ -360,6 +360,8 @@ struct ApplyBatch {
     func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
         var merger = RowMerger(catalog: store.catalog, clocks: store.clocks, site: site, version: version)
         merger.reversesTies = store.options.reversesTies
+        merger.tally = store.tally
+        merger.tally?.enter(site: site, timestamp)
         if store.options.forgetsDeletions {
             merger.times = TombstoneWindow.Times(wall: store.options.wallClock(), written: timestamp.unixNanoseconds)
         }
@@ -370,7 +372,7 @@ struct ApplyBatch {
         guard usesSavepoints else { return try body(&self) }
         let changes = store.overlay.changes
         let mark = store.context.recorder?.mark
-        let waiting = store.waiting
+        let (waiting, counted) = (store.waiting, store.tally?.mark)
         try inStore { () throws(StoreError) in try store.connection.statement("SAVEPOINT one_version").run() }
         do throws(MergeFailure) {
             try body(&self)
@@ -382,6 +384,7 @@ struct ApplyBatch {
                 try store.connection.statement("RELEASE one_version").run()
                 if let mark { store.context.recorder?.rollBack(to: mark) }
                 store.waiting = waiting
+                if let counted { store.tally?.rollBack(to: counted) }
                 try store.restoreClocks(changes: changes)
                 try store.catalog.readHeld(store.connection)
             }

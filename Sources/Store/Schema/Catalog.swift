@@ -47,7 +47,7 @@ final class Catalog {
         self.dropped = dropped
         self.schemaVersion = schemaVersion
         var ids: [Int64: Int] = [:]
-        for (index, table) in tables.enumerated() { ids[table.id] = index }
+        for (index, table) in tables.enumerated() { (ids[table.id], table.place) = (index, index) }
         indexes = NamedNumbers(tables.map(\.name))
         indexesByID = ids
         hasPauses = tables.contains { $0.name == PauseSwitches.table }

@@ -63,6 +63,8 @@ struct Column {
 /// A replicated table: what capture, merge and sync need to know of it, and its compiled statements.
 final class Table {
     let description: TableDescription
+    /// Its index in `Catalog.tables`; negative for one that is not among them.
+    @exclusivity(unchecked) var place = -1
     /// False as long as no row of this table was ever deleted: an insert then need not look for a tombstone.
     var mayHaveTombstones: Bool
     /// False as long as the table shows everything as it was written (`HeldCells`).

@@ -1,0 +1,65 @@
+import Glibc
+import PatinaAccess
+import PatinaFeeds
+import PatinaProtocol
+import PatinaStore
+
+extension NodeRuntime: ReadingSource {
+    package func reading() async -> NodeReading? {
+        guard await ask({ $0.running != nil }) == true else { return nil }
+        var reading = NodeReading()
+        reading.tables = await census.tables()
+        let followed = await subscriptions.loads()
+        reading.subscriptions = followed.queries.sorted { $0.cost > $1.cost }.map { load in
+            var subscription = NodeReading.Subscription(id: load.id.description, sql: load.sql)
+            (subscription.listeners, subscription.rows, subscription.cost) = (load.listeners, UInt64(load.rows), load.cost)
+            (subscription.backlog, subscription.stalled) = (load.backlog, load.stalled)
+            return subscription
+        }
+        (reading.subscriptionCost, reading.resultBytes) = (followed.cost, UInt64(clamping: followed.resultBytes))
+        (reading.tableFollowers, reading.changeFollowers) = (followed.tableFollowers, followed.changeFollowers)
+        if case .file(let path) = census.location {
+            (reading.databaseBytes, reading.logBytes) = (Self.size(of: path), Self.size(of: path + "-wal"))
+        }
+        return reading
+    }
+
+    private static func size(of path: String) -> UInt64 {
+        var status = stat()
+        return stat(path, &status) == 0 ? UInt64(clamping: status.st_size) : 0
+    }
+}
+
+extension NodeRuntime: FigureSource {
+    package func figures() async -> NodeFigures? {
+        guard var figures = await ask({ $0.figures() }) ?? nil else { return nil }
+        figures.refusedWrites = refusedWrites.withLock { $0 }
+        figures.queryBytes = QueryMemory.usedBytes
+        return figures
+    }
+}
+
+extension NodeDriver {
+    fileprivate func figures() -> NodeFigures? {
+        guard let (ledger, core, waiting, pool) = running?.figured else { return nil }
+        var figures = counted
+        (figures.waitingChanges, figures.waitingChunks) = (waiting.changes, waiting.chunks)
+        (figures.pendingBytes, figures.cachedBytes) = (core.pendingBytes, core.cachedBytes)
+        for actor in ledger.actors {
+            guard let partials = ledger[actor]?.partials, !partials.isEmpty else { continue }
+            figures.bufferedChanges[actor] = partials.values.reduce(0) { $0 &+ $1.received.count }
+        }
+        figures.readers = pool.state.withLock { state in
+            NodeFigures.Readers(
+                connections: state.connections, idle: state.idle.count, running: state.open.count, waiting: state.queries.count,
+                begun: state.begun)
+        }
+        return figures
+    }
+}
+
+extension NodeDriver.Running {
+    fileprivate var figured: (VersionLedger, NodeStatus, (chunks: Int, changes: UInt64), ReaderPool) {
+        (node.ledger, node.status, node.waitingForStore, readers)
+    }
+}

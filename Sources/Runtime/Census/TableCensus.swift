@@ -1,0 +1,238 @@
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+import PatinaStore
+
+/// Knows how many rows and bytes the tables have, without making anybody wait for it.
+///
+/// Rows are counted once, and follow the commits from then on. A table is looked at again only when somebody asks, it has changed, and
+/// enough time has passed that all looking together takes a five-hundredth of one processor. The thread that does it is there meanwhile only.
+final class TableCensus: Sendable {
+    enum Limits {
+        /// Between two looks at a table, at least.
+        static let rest = Duration.seconds(10)
+        /// So many times as long as counting, or measuring, has taken lies before the next time.
+        static let restFactor = 1_000
+        /// So many times as long as a step has taken lies before the next one: the log can begin anew, and the disk serve others.
+        static let pauseFactor = 4
+        /// Steps follow each other at once until they have taken so long.
+        static let stretch = Duration.milliseconds(5)
+        /// Whoever is the first to ask for a table waits so long: small ones are known then.
+        static let patience = Duration.milliseconds(100)
+    }
+
+    /// What a look has found, and how the table was then.
+    private struct Finding: Sendable {
+        /// Nil: it has failed.
+        var value: UInt64?
+        var table: TableActivity.Entry
+        var at: Instant
+        var cost: Duration
+
+        /// - Parameter crowd: tables that share the time.
+        func isDue(among crowd: Int, now: Instant, _ rest: Duration) -> Bool { now - at >= max(rest, cost * Limits.restFactor * crowd) }
+    }
+
+    private struct Known: Sendable {
+        var rows: Finding?
+        var bytes: Finding?
+
+        func rows(of table: TableActivity.Entry) -> UInt64? {
+            guard let rows, let counted = rows.value else { return nil }
+            return UInt64(clamping: Int64(clamping: counted) &+ table.sums.growth &- rows.table.sums.growth)
+        }
+
+        func hasOldRows(_ table: TableActivity.Entry) -> Bool {
+            rows.map { $0.value == nil || $0.table.sums.changes != table.sums.changes } ?? true
+        }
+
+        func hasOldBytes(_ table: TableActivity.Entry) -> Bool {
+            bytes.map { $0.value == nil || $0.table.sums.changes != table.sums.changes || $0.table.shape != table.shape } ?? true
+        }
+    }
+
+    private struct Job: Sendable {
+        let name: String
+        let counts: Bool
+        let measures: Bool
+    }
+
+    private struct State: Sendable {
+        var known: [String: Known] = [:]
+        var rates: ChangeRates
+        /// Completed when the thread has closed its connection; nil while there is none.
+        var round: OneShot<Void>?
+        var isStopping = false
+        var looks = 0
+    }
+
+    private let source: ReaderSource
+    private let wallClock: @Sendable () -> Int64
+    private let rest: Duration
+    private let state: Monitor<State>
+
+    /// - Parameter wallClock: nanoseconds since 1970.
+    init(_ source: ReaderSource, rest: Duration = Limits.rest, wallClock: @escaping @Sendable () -> Int64) {
+        self.source = source
+        self.rest = rest
+        self.wallClock = wallClock
+        state = Monitor(State(rates: ChangeRates(start: .now)))
+    }
+
+    /// Where the database is, links followed.
+    var location: StoreLocation { source.place }
+
+    /// How often a table was counted or measured.
+    var looks: Int { state.withLock { $0.looks } }
+
+    private var entries: [TableActivity.Entry] { source.activity?.tables(now: wallClock()) ?? [] }
+
+    /// As they are known; what is due is looked at for whoever asks next.
+    func tables() async -> [NodeReading.Table] {
+        if let first = beginRound() { _ = await first.wait(atMost: Limits.patience) }
+        let entries = entries
+        return state.withLock { state in
+            let rates = state.rates.perSecond(entries.map { ($0.name, $0.sums.changes) }, now: .now)
+            return zip(entries, rates).map { entry, rate in
+                var table = NodeReading.Table(name: entry.name)
+                if let known = state.known[entry.name], known.rows?.table.life == entry.life {
+                    (table.rows, table.bytes) = (known.rows(of: entry), known.bytes?.value)
+                }
+                (table.changes, table.changesPerSecond) = (entry.sums.changes, rate)
+                (table.localCells, table.remoteCells, table.conflicts) = (
+                    entry.sums.localCells, entry.sums.remoteCells, entry.sums.conflicts
+                )
+                table.lastWriter = entry.lastWriter
+                table.lastWritten = entry.lastWriter == nil ? nil : entry.lastWritten / 1_000_000
+                return table
+            }
+        }
+    }
+
+    /// Starts the thread if something is due. Returns its end where that is worth waiting for.
+    private func beginRound() -> OneShot<Void>? {
+        let (entries, now) = (entries, Instant.now)
+        return state.withLock { state -> OneShot<Void>? in
+            guard state.round == nil, !state.isStopping else { return nil }
+            let known = entries.map { entry in state.known[entry.name].flatMap { $0.rows?.table.life == entry.life ? $0 : nil } ?? Known() }
+            state.known = Dictionary(zip(entries.map(\.name), known)) { first, _ in first }
+            let crowd = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
+            let jobs = zip(entries, known).map { entry, known in
+                Job(
+                    name: entry.name, counts: known.hasOldRows(entry) && known.rows?.isDue(among: crowd, now: now, rest) != false,
+                    measures: known.hasOldBytes(entry) && known.bytes?.isDue(among: crowd, now: now, rest) != false)
+            }.filter { $0.counts || $0.measures }
+            guard !jobs.isEmpty else { return nil }
+            let round = OneShot<Void>()
+            state.round = round
+            startThread(named: "patina-census") { [self] in
+                ThreadNumber.current.giveWay()
+                run(jobs)
+                self.state.withLock { $0.round = nil }
+                round.complete(())
+            }
+            return known.contains { $0.rows == nil } ? round : nil
+        }
+    }
+
+    // MARK: The thread
+
+    /// A table on its way through a round.
+    private struct Work {
+        let job: Job
+        var table: TableActivity.Entry?
+        var count = TableSurveyor.Count()
+        var cost = Duration.zero
+    }
+
+    /// Tables take steps in turn, so that small ones do not wait for a large one.
+    private func run(_ jobs: [Job]) {
+        // Without descriptors or memory; the next to ask tries again.
+        guard let surveyor = try? source.makeSurveyor() else { return }
+        defer { surveyor.close() }
+        var pace = Pace(state: state)
+        var works = jobs.map { Work(job: $0) }
+        while !works.isEmpty {
+            var unfinished: [Work] = []
+            let present = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
+            for var work in works {
+                guard let table = work.table ?? present[work.job.name] else { continue }
+                work.table = table
+                if work.job.counts {
+                    let (isGoing, took) = pace.step { (try? surveyor.advance(&work.count, of: table)) != nil }
+                    work.cost += took
+                    guard !pace.isStopped else { return }
+                    if isGoing, !work.count.isComplete {
+                        unfinished.append(work)
+                        continue
+                    }
+                    keep(isGoing ? work.count.rows : nil, counted: table, cost: work.cost)
+                }
+                if work.job.measures { measure(table, surveyor, &pace) }
+                guard !pace.isStopped else { return }
+            }
+            works = unfinished
+        }
+    }
+
+    private func keep(_ rows: UInt64?, counted before: TableActivity.Entry, cost: Duration) {
+        let after = entries.first { $0.name == before.name && $0.life == before.life } ?? before
+        state.withLock { state in
+            var finding = Finding(value: rows, table: before, at: .now, cost: cost)
+            // Nobody knows which of the rows that came meanwhile were counted, and what is known has seen them all.
+            let doubt = (after.sums.changes &- before.sums.changes)
+            if let rows, let followed = state.known[before.name]?.rows(of: before), max(rows, followed) - min(rows, followed) <= doubt {
+                finding.value = followed
+            }
+            state.known[before.name]?.rows = finding
+            state.looks += 1
+        }
+    }
+
+    private func measure(_ table: TableActivity.Entry, _ surveyor: TableSurveyor, _ pace: inout Pace) {
+        let rows = state.withLock { $0.known[table.name]?.rows(of: table) }
+        var (trees, cost) = pace.step { try? surveyor.trees(of: table) }
+        var bytes: UInt64? = trees == nil ? nil : 0
+        while let sum = bytes, let tree = trees?.popLast() {
+            guard !pace.isStopped else { return }
+            let (found, took) = pace.step { try? surveyor.bytes(of: tree, rows: rows) }
+            (bytes, cost) = (found.map { $0 + sum }, cost + took)
+        }
+        state.withLock { [bytes, cost] state in
+            state.known[table.name]?.bytes = Finding(value: bytes, table: table, at: .now, cost: cost)
+            state.looks += 1
+        }
+    }
+
+    /// Pauses between steps.
+    private struct Pace {
+        let state: Monitor<State>
+        private(set) var isStopped = false
+        private var stretch = Duration.zero
+
+        init(state: Monitor<State>) { self.state = state }
+
+        /// - Returns: with the result, the processor's time that it took.
+        mutating func step<Result>(_ body: () -> Result) -> (Result, Duration) {
+            let (began, worked) = (Instant.now, Instant.ofThread)
+            let result = body()
+            let cost = Instant.ofThread - worked
+            stretch += Instant.now - began
+            var end = Instant.now
+            if stretch >= Limits.stretch { (end, stretch) = (end + min(stretch * Limits.pauseFactor, .seconds(1)), .zero) }
+            isStopped =
+                state.waitWithDeadline { [end] in $0.isStopping ? .done(true) : .now >= end ? .done(false) : .waiting(until: end) } ?? false
+            return (result, cost)
+        }
+    }
+
+    /// Nothing is looked at any more. False when the connection is not closed within `duration`.
+    func close(atMost duration: Duration) async -> Bool {
+        let round = state.withLockBroadcasting { state in
+            state.isStopping = true
+            return state.round
+        }
+        guard let round else { return true }
+        return await round.wait(atMost: duration) != nil
+    }
+}

@@ -1,0 +1,196 @@
+import PatinaProtocol
+import Synchronization
+
+/// What commits have done to each replicated table since the store was opened. Any thread may look, and none waits for a transaction.
+package final class TableActivity: Sendable {
+    /// Sums of what was done to one table.
+    package struct Sums: Hashable, Sendable {
+        /// Rows that a version inserted, changed or deleted here, and rows that an audit mended.
+        package var changes: UInt64 = 0
+        /// Cells of those, by where they were written. A deletion counts as one.
+        package var localCells: UInt64 = 0
+        package var remoteCells: UInt64 = 0
+        /// Rows more than before; negative for fewer.
+        package var growth: Int64 = 0
+        /// Merged rows in which a cell met another value with the same column version: neither writer knew of the other.
+        package var conflicts: UInt64 = 0
+    }
+
+    package struct Entry: Sendable {
+        let description: TableDescription
+        package internal(set) var sums = Sums()
+        /// Of the newest version that changed it, by its writer's clock.
+        package internal(set) var lastWriter: ActorID?
+        /// Nanoseconds since 1970.
+        package internal(set) var lastWritten: Int64 = 0
+        /// Another one when the rows are others than `sums` tell: the table was made anew, or a copy was installed.
+        package internal(set) var life: Int
+        /// Another one when indexes or columns may be.
+        package internal(set) var shape: Int
+
+        package var name: String { description.name }
+    }
+
+    /// In the order of the catalog.
+    let entries = Mutex<[Entry]>([])
+
+    /// - Parameter now: nanoseconds since 1970. What a clock that is ahead has stamped counts as written now, so that it does not hide
+    ///   who writes later.
+    package func tables(now: Int64) -> [Entry] {
+        entries.withLock { entries in
+            for place in entries.indices where entries[place].lastWritten > now { entries[place].lastWritten = now }
+            return entries.filter { $0.name != PauseSwitches.table }
+        }
+    }
+}
+
+/// Counts what the open transaction does to each table, and adds it to a `TableActivity` once it is committed: a few additions for each
+/// row, and one lock for each commit. For the store's thread.
+final class WriteTally {
+    struct Pending {
+        /// `Table.place`; negative: none.
+        var place = -1
+        var sums = TableActivity.Sums()
+        var site = -1
+        var written: Int64 = 0
+    }
+
+    /// What `rollBack` goes back to.
+    struct Mark {
+        fileprivate let current: Pending
+        fileprivate let others: [Pending]
+    }
+
+    let activity = TableActivity()
+    /// Most transactions have one table, and need no array.
+    @exclusivity(unchecked) private var current = Pending()
+    @exclusivity(unchecked) private var others: [Pending] = []
+    /// Of the version at hand.
+    @exclusivity(unchecked) private var writer: (site: Int, written: Int64) = (-1, 0)
+    private var catalogs = 0
+
+    /// Forgets what was not committed.
+    @inline(__always)
+    func clear() {
+        guard current.place >= 0 else { return }
+        current = Pending()
+        if !others.isEmpty { others.removeAll(keepingCapacity: true) }
+    }
+
+    /// What follows is of one version.
+    @inline(__always)
+    func enter(site: Int, _ timestamp: HybridTimestamp) { writer = (site, timestamp.unixNanoseconds) }
+
+    /// Rows of the version at hand have changed a table.
+    @inline(__always)
+    func note(_ place: Int, rows: Int, cells: Int, growth: Int, isLocal: Bool) {
+        guard rows > 0, turn(to: place) else { return }
+        current.sums.changes &+= UInt64(truncatingIfNeeded: rows)
+        current.sums.growth &+= Int64(growth)
+        if isLocal {
+            current.sums.localCells &+= UInt64(truncatingIfNeeded: cells)
+        } else {
+            current.sums.remoteCells &+= UInt64(truncatingIfNeeded: cells)
+        }
+        if writer.written >= current.written { (current.site, current.written) = writer }
+    }
+
+    func noteConflict(_ place: Int) { if turn(to: place) { current.sums.conflicts &+= 1 } }
+
+    /// A row was changed by no version.
+    func noteRepair(_ place: Int) { if turn(to: place) { current.sums.changes &+= 1 } }
+
+    @inline(__always)
+    private func turn(to place: Int) -> Bool {
+        guard place >= 0 else { return false }
+        if current.place < 0 { current.place = place } else if current.place != place { change(to: place) }
+        return true
+    }
+
+    private func change(to place: Int) {
+        if let index = others.firstIndex(where: { $0.place == place }) {
+            swap(&current, &others[index])
+        } else {
+            others.append(current)
+            current = Pending(place: place)
+        }
+    }
+
+    var mark: Mark { Mark(current: current, others: others) }
+
+    func rollBack(to mark: Mark) { (current, others) = (mark.current, mark.others) }
+
+    /// The transaction is committed.
+    func commit(_ sites: SiteTable) {
+        guard current.place >= 0 else { return }
+        activity.entries.withLock { entries in
+            Self.add(current, to: &entries, sites)
+            for pending in others { Self.add(pending, to: &entries, sites) }
+        }
+        clear()
+    }
+
+    @inline(__always)
+    private static func add(_ pending: Pending, to entries: inout [TableActivity.Entry], _ sites: SiteTable) {
+        guard pending.place < entries.count else { return }
+        add(pending, to: &entries[pending.place], sites)
+    }
+
+    @inline(__always)
+    private static func add(_ pending: Pending, to entry: inout TableActivity.Entry, _ sites: SiteTable) {
+        entry.sums.changes &+= pending.sums.changes
+        entry.sums.localCells &+= pending.sums.localCells
+        entry.sums.remoteCells &+= pending.sums.remoteCells
+        entry.sums.growth &+= pending.sums.growth
+        entry.sums.conflicts &+= pending.sums.conflicts
+        guard pending.site >= 0, pending.site < sites.count, pending.written >= entry.lastWritten else { return }
+        (entry.lastWriter, entry.lastWritten) = (sites.actors[pending.site], pending.written)
+    }
+
+    /// The tables are these from now on. Those that were there keep their sums.
+    ///
+    /// - Parameter areReplaced: all rows are others.
+    func follow(_ catalog: Catalog, areReplaced: Bool = false) {
+        // Places are others now.
+        clear()
+        catalogs += 1
+        let (descriptions, number) = (catalog.tables.map(\.description), catalogs)
+        activity.entries.withLock { entries in
+            let known = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
+            entries = descriptions.map { description in
+                guard let former = known[description.name] else {
+                    return TableActivity.Entry(description: description, life: number, shape: number)
+                }
+                let isSame = !areReplaced && former.description.id == description.id
+                return TableActivity.Entry(
+                    description: description, sums: former.sums, lastWriter: former.lastWriter, lastWritten: former.lastWritten,
+                    life: isSame ? former.life : number, shape: number)
+            }
+        }
+    }
+}
+
+extension WriteTally {
+    /// Rows of a local transaction that follow each other in one table.
+    struct Run {
+        private var (place, rows, cells, growth) = (-1, 0, 0, 0)
+
+        @inline(__always)
+        mutating func add(_ row: PendingRow, cells written: Int, to tally: WriteTally?) {
+            if row.table != place {
+                if rows > 0 { end(in: tally) }
+                place = row.table
+            }
+            rows &+= 1
+            cells &+= written
+            if row.exists { growth &+= 1 }
+            if case .clock = row.origin { growth &-= 1 }
+        }
+
+        @inline(__always)
+        mutating func end(in tally: WriteTally?) {
+            tally?.note(place, rows: rows, cells: cells, growth: growth, isLocal: true)
+            (rows, cells, growth) = (0, 0, 0)
+        }
+    }
+}

@@ -35,7 +35,7 @@ PACKAGE = PYTHONPATH="$(abspath $(HATCHLING))" DENO="$(abspath .venv/bin/deno)" 
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
+.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates bench-operate fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
 
 help: ## List every target
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,6 +166,10 @@ bench-services: release ## Measure how fast services are found, over DNS and HTT
 
 bench-templates: deps release ## Measure what templates cost, and how soon a file and an nginx follow a write (OPTIONS="--moves 100")
 	@python3 scripts/measure/templates.py --patina $(RELEASE) $(OPTIONS)
+
+bench-operate: release ## Measure what metrics and the page of the cluster cost, and an idle agent with all doors open (OPTIONS="--rounds 30")
+	@scripts/install-dependencies.sh wrk
+	@python3 scripts/measure/operate.py --patina $(RELEASE) $(OPTIONS)
 
 fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever reads them: 10 million for all decoders together (RUNS=1000 ONLY="peers http")
 	PATINA_FUZZ=1 $(SWIFT) build $(PLAIN) -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \

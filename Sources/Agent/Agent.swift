@@ -14,7 +14,7 @@ public struct Agent: Sendable {
         public var apiSocket: String?
         public var gossip: Address
         public var adminSocket: String
-        /// Those of the other doors that are open, by their names in the log: `consul`, `dns`.
+        /// Those of the other doors that are open, by their names in the log: `consul`, `dns`, `metrics`.
         public var others: [String: Address] = [:]
     }
 

@@ -329,7 +329,7 @@ struct ConfigurationTests {
                 "api.pg is accepted, but has no effect in this version",
                 "gossip.broadcast is accepted, but has no effect in this version",
                 "perf.processing_queue_len is accepted, but has no effect in this version", "unknown key perf.anything is ignored",
-                "section [telemetry] is accepted, but has no effect in this version",
+                "telemetry.open-telemetry is accepted, but has no effect in this version",
             ])
     }
 

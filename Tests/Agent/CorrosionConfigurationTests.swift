@@ -104,7 +104,6 @@ struct CorrosionConfigurationTests {
         "configuration: what programs write that install Corrosion is taken (lines)",
         arguments: [
             "[cluster]\nid = 1\nname = 'edge'", "pg.addr = '[::]:5470'", "[api.pg]\naddr = '127.0.0.1:5432'", "broadcast = 'gossip'",
-            "[telemetry]\nprometheus.addr = '0.0.0.0:9090'",
         ])
     func installers(lines: String) throws {
         for dialect in [Dialect.patina, .corrosion] { #expect(try parse(lines, as: dialect).warnings.count == 1) }

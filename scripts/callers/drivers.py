@@ -1,6 +1,6 @@
 """Corrosion's own test drivers: a fourth host has the files of all three, and their admin sockets by way of TCP.
 
-Left out: metrics, the PostgreSQL port, the move to cr-sqlite 0.18, and the look into Corrosion's own file of each subscription, in whose
+Left out: the PostgreSQL port, the move to cr-sqlite 0.18, and the look into Corrosion's own file of each subscription, in whose
 place the rows that a subscriber has are compared with the table.
 """
 
@@ -107,6 +107,13 @@ class Driver:
         text = self.corrosion(number, "sync", "check-bookie-consistency", expect=None, mixed=True)
         check(re.search(r'"ok":\s*true', text), f"node {number}: {text[:1000]}")
 
+    def check_metrics(self) -> None:
+        for number in self.numbers:
+            lines = self.host.run("curl", "-s", f"http://corrosion{number}:9090/metrics").stdout.splitlines()
+            queue = [line.split()[1] for line in lines if line.startswith("corro_agent_changes_in_queue")]
+            check(len(queue) == 1 and queue[0].isdigit() and int(queue[0]) <= 20_000, f"the queue of node {number}: {queue}")
+            check(f"corro_gossip_members {len(self.numbers) - 1}" in lines, f"node {number} does not tell of the other members")
+
     def check_files(self) -> None:
         for number in self.numbers[1:]:
             for table in TABLES:
@@ -121,6 +128,8 @@ def drivers(play: Play) -> None:
             within(SETTLING_SECONDS, driver.check_files, pause=1)
         with play.look(f"{when}: nobody needs a version, and the heads are equal"):
             within(SETTLING_SECONDS, driver.check_bookkeeping, pause=1)
+        with play.look(f"{when}: the metrics tell of a short queue, and of members"):
+            within(SETTLING_SECONDS, driver.check_metrics, pause=1)
         with play.look(f"{when}: the bookkeeping is consistent"):
             for number in driver.numbers:
                 within(60, lambda number=number: driver.check_consistency(number), pause=10)

@@ -10,6 +10,7 @@ import sqlite3
 import subprocess
 
 import effects
+import scrapes
 from command_player import link
 from doors import Curl
 from expectations import Cluster, admin, ask, command, configured, ends, follow, holds, python, refuses, sql
@@ -166,7 +167,6 @@ WHERE = "SELECT file FROM pragma_database_list"
 ELSEWHERE = ["--db-path", "{0}/restored.db", "--admin-path", "{0}/nothing.sock"]
 CELLS = '"table", pk, cid, val, col_version, db_version, site_id, cl, seq, ts'
 BEGINS = [r'^{"columns":\["id","payload"\]}$', r'^{"eoq":{"time":[\d.e-]+,"change_id":0}}$']
-MISSING_METRIC = ask("GET /metrics", status=404)
 
 
 def value(given, kind, shown=None):
@@ -341,6 +341,7 @@ CHECKS = {
         "reaper.row_limit": effects.forgets_deletions,
         "reaper.check_orphaned_pks": effects.forgets_deletions,
         "`\"30\"` for a number, `\"yes\"` for true, 1.5 for 2, 5 for a text": effects.starts_as_corrosion,
+        "telemetry.prometheus": scrapes.answers,
         "consul.client": refuses("consul.client.address", '"nowhere"'),
         "admin.uds_path": admin("Ping", "Success", node=2),
         "admin.path": admin("Ping", "Success", node=3),
@@ -419,17 +420,7 @@ CHECKS = {
         '"ReloadDicts"': admin("ReloadDicts", "Log.*dict_dir: 0", "Success"),
         "a frame that is no command": admin("Nope", "Error.*no known command"),
     },
-    "Metrics": {
-        "corro_db_gaps_sum": ask("GET /v1/health", has='"gaps":0'),
-        "corro_agent_changes_in_queue": ask("GET /v1/health", has=r'"queue_size":\d'),
-        "corro_agent_changes_commit_lag_seconds": ask("GET /v1/health", has=r'"p99_lag":\d'),
-        "corro_gossip_members": ask("GET /v1/health", has='"members":3'),
-        "corro_db_table_rows_total": ask("POST /v1/table_stats", {"tables": ["shared"]}, '"total_row_count":1'),
-        "corro_db_buffered_changes_v2_total": sql("SELECT count(*) FROM __corro_seq_bookkeeping", r"\[\[0\]\]"),
-        "corro_db_size": holds(lambda cluster: cluster.agents[0].database.stat().st_size),
-        "corro_db_wal_size": holds(lambda cluster: cluster.agents[0].database.with_name("patina.db-wal").exists()),
-        "all others": ask("GET /metrics", status=404),
-    },
+    "Metrics": {name: scrapes.as_listed(name) for name in scrapes.OF_CORROSION},
     "The agent": {
         "a path of `db.schema_paths` does not exist": [refuses("db.schema_paths", '["/no-schema"]'), effects.starts_as_corrosion],
         "a schema file has a mistake": [schema("\n\nCREATE TABL t;", r"wrong\.sql:3"), effects.starts_as_corrosion],

@@ -62,7 +62,7 @@ uds_path = "{0}/admin.sock"
 format = "json"
 colors = false
 [telemetry]
-prometheus = {{ bind_addr = "127.0.0.1:{2}" }}
+prometheus = {{ bind_addr = "127.0.0.1:{6}" }}
 open-telemetry = "from-env"
 [consul.client]
 address = "127.0.0.1:8501"
@@ -80,19 +80,20 @@ class Cluster:
 
     def __init__(self, workspace):
         self.workspace, self.numbers = workspace, itertools.count(1_000)
-        self.authority = workspace.authority()
+        self.authority, self.metrics_ports = workspace.authority(), free_ports(3)
         self.agents = [Agent(workspace, "node-1", authority=self.authority)]
         text = self.agents[0].configuration.read_text()
         self.agents[0].configuration.write_text(
             text.replace("[api]", "[api]\nmax_body_bytes = 65536").replace("[gossip]", "[gossip]\nmember_id = 7")
-            + '[reaper.tables.rows]\nretention = "30d"\n')
+            + '[reaper.tables.rows]\nretention = "30d"\n[telemetry]\n'
+            + f'prometheus.addr = "127.0.0.1:{self.metrics_ports[0]}"\n')
         self.agents[0].start()
         self.keys, self.second_ports = set(), free_ports(2)
         for number, spellings in ((2, {}), (3, SPELLINGS)):
             agent = Agent(workspace, f"node-{number}", authority=self.authority)
             text = CONFIGURATION.format(
                 agent.directory, agent.api_port, self.second_ports[number - 2], agent.gossip_port, self.agents[0].gossip_port,
-                self.authority.directory)
+                self.authority.directory, self.metrics_ports[number - 1])
             for name, other in spellings.items():
                 text = re.sub(rf"\b{name}\b", other, text)
             self.keys |= set(leaves(tomllib.loads(text)))

@@ -41,6 +41,7 @@ import first_steps  # noqa: E402
 import health  # noqa: E402
 import library_forms  # noqa: E402
 import live  # noqa: E402
+import metrics  # noqa: E402
 import migrating  # noqa: E402
 import misfortunes  # noqa: E402
 import newer_sql  # noqa: E402
@@ -73,6 +74,7 @@ MODULES = [
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
+    metrics,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
     library_forms,

@@ -38,7 +38,8 @@ package struct NodeFigures: Hashable, Sendable {
                 self = .storage
             } else {
                 switch error {
-                case .sqlite(let code, _, _): self = code & 0xFF == 19 ? .constraint : error.isOutOfMemory ? .busy : .invalid
+                // SQLITE_NOMEM, SQLITE_CONSTRAINT, SQLITE_AUTH
+                case .sqlite(let code, _, _): self = [7: .busy, 19: .constraint, 23: .forbidden][code & 0xFF] ?? .invalid
                 case .tooLarge: self = .tooLarge
                 case .interrupted: self = .interrupted
                 case .busy, .closed: self = .busy

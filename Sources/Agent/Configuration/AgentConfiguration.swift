@@ -34,6 +34,7 @@ public struct AgentConfiguration: Sendable {
     /// What was found and does nothing, and doors that stand open: misspelled keys, keys of Corrosion's that have no effect here, an API
     /// that asks for no token. One sentence each.
     public var warnings: [String] = []
+    var metrics = MetricsConfiguration()
     /// The file has a token in it. One from the environment is none.
     var hasSecretsInFile = false
     /// The keys as the file and the environment gave them, by their proper names.

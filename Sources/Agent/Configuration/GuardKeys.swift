@@ -3,7 +3,7 @@ import PatinaTOML
 /// Keys that decide who gets in. A misspelled one would open a door without a word, so it ends the start.
 enum GuardKeys {
     /// Keys whose values no error, log line or status shows.
-    static let secrets = ["api.authorization", "api.consul.token", "consul.client.token"]
+    static let secrets = ["api.authorization", "api.consul.token", "consul.client.token", "telemetry.prometheus.token"]
 
     /// Whether the value of a key is not to be shown.
     static func isSecret(_ key: String) -> Bool { secrets.contains { key == $0 || key.hasPrefix($0 + ".") } }
@@ -29,6 +29,9 @@ enum GuardKeys {
         let parent = path.dropLast().joined(separator: ".")
         let name = (path.last ?? "").lowercased()
         let near = sibling(of: name, under: parent)
+        if parent == "telemetry.prometheus", near == parent + ".token" || word(in: name) == "authorization" {
+            return "did you mean telemetry.prometheus.token?"
+        }
         if let table = tables.first(where: { parent == $0 || parent.hasPrefix($0 + ".") }) {
             let known = near ?? elsewhere(name, below: table)
             return known.map { "did you mean \($0)?" } ?? "[\(parent)] has \(children(of: parent).joined(separator: ", "))"

@@ -22,7 +22,7 @@ enum KnownKeys {
     private static let used: [Key] =
         Settings.all.map { Key(path: $0.path, aliases: $0.aliases, use: .used) } + [
             key("api.authorization.bearer-token", "bearer", "bearer_token"), key("api.tls"), key("gossip.tls"),
-            key("api.consul"), key("api.dns"), key("gossip.compression"),
+            key("api.consul"), key("api.dns"), key("gossip.compression"), key("telemetry.prometheus"),
             key("api.dns.service_ttl.*"), key("api.dns.soa.*"), key("gossip.tls.client"), key("template.limits.*"), key("consul.client"),
             key("consul.client.tls"), key("reaper.tables.*"), key("reaper.tables.*.retention"), key("reaper.tables.*.match_filter"),
         ]
@@ -37,8 +37,7 @@ enum KnownKeys {
             "perf.bcast_channel_len", "perf.foca_channel_len", "perf.processing_queue_len",
             "perf.apply_queue_timeout",
             "perf.apply_queue_min_batch_size", "perf.apply_queue_step_base", "perf.apply_queue_max_batch_size",
-            "perf.apply_queue_batch_threshold_ratio", "telemetry.prometheus", "telemetry.prometheus.bind_addr",
-            "telemetry.prometheus.addr", "telemetry.open-telemetry", "telemetry.open-telemetry.exporter",
+            "perf.apply_queue_batch_threshold_ratio", "telemetry.open-telemetry", "telemetry.open-telemetry.exporter",
             "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry",
         ].map { Key(path: parts($0), aliases: [], use: .accepted) }
 

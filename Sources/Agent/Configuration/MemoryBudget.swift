@@ -1,5 +1,6 @@
 import PatinaFeeds
 import PatinaIO
+import PatinaProtocol
 import PatinaRuntime
 
 /// What an agent takes of the memory that it may use: as configured, and for the rest as much as fits beside each other.
@@ -48,6 +49,14 @@ struct MemoryBudget: Hashable, Sendable {
             ? "db.cache_size_kib and perf.memory_mb allow \(given >> 20) MiB, of \(all >> 20) MiB that \(available.source) has: the system "
                 + "may end the agent once the database is large enough. Leave them out, or make them smaller" : nil
     }
+
+    func bounding(_ limits: Limits) -> Limits {
+        var limits = limits
+        limits.pendingBytes = min(limits.pendingBytes, waitingBytes)
+        limits.cachedBytes = min(limits.cachedBytes, waitingBytes / 2)
+        limits.heldBytes = min(limits.heldBytes, waitingBytes)
+        return limits
+    }
 }
 
 extension RuntimeConfiguration {
@@ -56,9 +65,7 @@ extension RuntimeConfiguration {
         store.readerCacheKiB = memory.readerCacheKiB
         subscriptions.resultBytes = memory.resultBytes
         unfollowedBytes = memory.waitingBytes
-        limits.pendingBytes = min(limits.pendingBytes, memory.waitingBytes)
-        limits.cachedBytes = min(limits.cachedBytes, memory.waitingBytes / 2)
-        limits.heldBytes = min(limits.heldBytes, memory.waitingBytes)
+        limits = memory.bounding(limits)
         // There is always room for the longest message that there may be.
         quic.queuedBytes = min(quic.queuedBytes, max(memory.waitingBytes, limits.messageBytes + 1 << 20))
         quic.allQueuedBytes = min(quic.allQueuedBytes, max(2 * memory.waitingBytes, quic.queuedBytes))

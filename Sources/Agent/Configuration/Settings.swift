@@ -26,7 +26,7 @@ public enum Settings {
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
-        Section(name: "consul", settings: consul),
+        Section(name: "consul", settings: consul), Section(name: "telemetry.prometheus", isOptional: true, settings: metrics),
     ]
 
     static let all = sections.flatMap(\.settings)
@@ -40,7 +40,7 @@ public enum Settings {
     }
 
     /// Keys with which earlier versions started whatever they said. A mistake in one is warned of; it ends only who is called as Corrosion.
-    static let lenient = Set((reaper + syncPauses).map(\.key) + ["gossip.client_addr"])
+    static let lenient = Set((reaper + syncPauses).map(\.key) + ["gossip.client_addr", "telemetry.prometheus.bind_addr"])
 
     private static let database: [Setting] = [
         Setting(

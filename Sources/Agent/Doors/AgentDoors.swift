@@ -10,7 +10,7 @@ import PatinaWeb
 /// Everything through which users reach a node, opened one after the other and closed together.
 struct AgentDoors: Sendable {
     /// In the order in which they are opened. The admin socket is none of them: it is there before, and stays longer.
-    private static let kinds: [any Door.Type] = [HTTPDoor.self, ConsulDoor.self, DNSDoor.self]
+    private static let kinds: [any Door.Type] = [HTTPDoor.self, ConsulDoor.self, DNSDoor.self, PrometheusDoor.self]
 
     /// How long each step of closing may take.
     enum Patience {
@@ -60,10 +60,11 @@ struct AgentDoors: Sendable {
             await socket.stop(atMost: Patience.commands)
             throw error
         }
+        let shut = ShutDoors()
         let house = House(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity, registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()),
-            problems: { certificates.problems(at: time(nil)) + registry.problems.withLock { $0 } })
+            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut,
+            problems: { certificates.problems(at: time(nil)) + registry.problems.withLock { $0 } + shut.problems })
         var doors: [any Door] = []
         do throws(AgentError) {
             for kind in kinds {

@@ -3,6 +3,7 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaServices
 import PatinaWeb
+import Synchronization
 
 /// A way in for users. A new one is a type of this kind and its name in `AgentDoors.kinds`; `DNSDoor` is the shortest.
 protocol Door: Sendable {
@@ -32,8 +33,19 @@ struct House: Sendable {
     /// The services of this host, and those of all.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue
+    let certificates: CertificateKeeper
+    let shutDoors: ShutDoors
     /// What an operator should look at besides what the node knows.
     let problems: @Sendable () -> [String]
+}
+
+/// Doors that could not be opened, and without which the agent runs: a sentence each.
+final class ShutDoors: Sendable {
+    private let sentences = Mutex<[String]>([])
+
+    var problems: [String] { sentences.withLock { $0 } }
+
+    func add(_ problem: String) { sentences.withLock { $0.append(problem) } }
 }
 
 extension AgentError {

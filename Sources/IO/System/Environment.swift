@@ -21,7 +21,7 @@ public enum Environment {
     /// may print it.
     public static func isSecret(_ variable: String) -> Bool {
         let name = variable.lowercased()
-        guard name.hasPrefix("api__") || name.hasPrefix("consul__") else { return name == tokenVariable.lowercased() }
+        guard ["api__", "consul__", "telemetry__"].contains(where: name.hasPrefix) else { return name == tokenVariable.lowercased() }
         return ["token", "bearer", "auth"].contains { name.contains($0) }
     }
 

@@ -28,9 +28,6 @@ final class TableCensus: Sendable {
         var table: TableActivity.Entry
         var at: Instant
         var cost: Duration
-
-        /// - Parameter crowd: tables that share the time.
-        func isDue(among crowd: Int, now: Instant, _ rest: Duration) -> Bool { now - at >= max(rest, cost * Limits.restFactor * crowd) }
     }
 
     private struct Known: Sendable {
@@ -69,12 +66,16 @@ final class TableCensus: Sendable {
     private let source: ReaderSource
     private let wallClock: @Sendable () -> Int64
     private let rest: Duration
+    private let restFactor: Int
     private let state: Monitor<State>
 
     /// - Parameter wallClock: nanoseconds since 1970.
-    init(_ source: ReaderSource, rest: Duration = Limits.rest, wallClock: @escaping @Sendable () -> Int64) {
+    init(
+        _ source: ReaderSource, rest: Duration = Limits.rest, restFactor: Int = Limits.restFactor,
+        wallClock: @escaping @Sendable () -> Int64
+    ) {
         self.source = source
-        self.rest = rest
+        (self.rest, self.restFactor) = (rest, restFactor)
         self.wallClock = wallClock
         state = Monitor(State(rates: ChangeRates(start: .now)))
     }
@@ -84,6 +85,9 @@ final class TableCensus: Sendable {
 
     /// How often a table was counted or measured.
     var looks: Int { state.withLock { $0.looks } }
+
+    /// The thread is not there.
+    var isIdle: Bool { state.withLock { $0.round == nil } }
 
     private var entries: [TableActivity.Entry] { source.activity?.tables(now: wallClock()) ?? [] }
 
@@ -117,10 +121,12 @@ final class TableCensus: Sendable {
             let known = entries.map { entry in state.known[entry.name].flatMap { $0.rows?.table.life == entry.life ? $0 : nil } ?? Known() }
             state.known = Dictionary(zip(entries.map(\.name), known)) { first, _ in first }
             let crowd = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
+            // Tables that change share the time.
+            func isDue(_ last: Finding?) -> Bool { last.map { now - $0.at >= max(rest, $0.cost * restFactor * crowd) } ?? true }
             let jobs = zip(entries, known).map { entry, known in
                 Job(
-                    name: entry.name, counts: known.hasOldRows(entry) && known.rows?.isDue(among: crowd, now: now, rest) != false,
-                    measures: known.hasOldBytes(entry) && known.bytes?.isDue(among: crowd, now: now, rest) != false)
+                    name: entry.name, counts: known.hasOldRows(entry) && isDue(known.rows),
+                    measures: known.hasOldBytes(entry) && isDue(known.bytes))
             }.filter { $0.counts || $0.measures }
             guard !jobs.isEmpty else { return nil }
             let round = OneShot<Void>()
@@ -180,7 +186,7 @@ final class TableCensus: Sendable {
         state.withLock { state in
             var finding = Finding(value: rows, table: before, at: .now, cost: cost)
             // Nobody knows which of the rows that came meanwhile were counted, and what is known has seen them all.
-            let doubt = (after.sums.changes &- before.sums.changes)
+            let doubt = after.sums.changes &- before.sums.changes
             if let rows, let followed = state.known[before.name]?.rows(of: before), max(rows, followed) - min(rows, followed) <= doubt {
                 finding.value = followed
             }

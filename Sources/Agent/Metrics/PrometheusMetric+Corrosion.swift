@@ -1,0 +1,132 @@
+import PatinaAccess
+import PatinaProtocol
+
+/// Names of Corrosion's, with its types and labels. No name may begin with `corro_agent_changes_in_queue` but itself: scripts look for the
+/// line by its beginning.
+extension PrometheusMetric {
+    static let ofCorrosion = ofChanges + ofDatabase + ofGossip + ofClients + ofTransport
+
+    private static let ofChanges: [PrometheusMetric] = [
+        PrometheusMetric("corro_build_info", by: ["version"], "always 1; the version is Patina's") { facts in
+            facts.condition.map { [Series($0.build, is: 1)] } ?? []
+        },
+        PrometheusMetric(
+            "corro_agent_changes_in_queue", .gauge, "cells of other nodes that wait to be merged", count: { $0.figures.waitingChanges }),
+        PrometheusMetric("corro_agent_changesets_in_queue", .gauge, "the chunks that they are in", count: { $0.figures.waitingChunks }),
+        PrometheusMetric(
+            "corro_agent_changes_dropped", .counter, "chunks for which that queue had no room; sync brings them later",
+            count: { $0.status.counters.dropped(.pendingChunks) + $0.status.counters.dropped(.pendingBytes) }),
+        PrometheusMetric(
+            "corro_agent_changes_commit_lag_seconds", .histogram, by: ["le"],
+            "from the commit of a transaction elsewhere to its commit here, also of those that a node catches up with"
+        ) { series(of: $0.figures.commitLag) },
+        PrometheusMetric(
+            "corro_changes_committed", .counter, by: ["table", "source"], "cells that were written here (`local`), or merged (`remote`)"
+        ) { facts in facts.tables.flatMap { [Series($0.name, "local", is: $0.localCells), Series($0.name, "remote", is: $0.remoteCells)] }
+        },
+        PrometheusMetric("corro_broadcast_recv_count", .counter, by: ["kind"], "chunks that broadcast has brought") {
+            [Series("change", is: $0.status.counters.delivered + $0.status.counters.duplicates)]
+        },
+        PrometheusMetric("corro_broadcast_duplicate_count", .counter, by: ["from"], "those of them that were here already") {
+            [Series("cache", is: $0.status.counters.duplicates)]
+        },
+        PrometheusMetric(
+            "corro_sync_client_needed_v2", or: ["corro_sync_client_needed"], by: ["traffic"], "ranges of versions that are missing"
+        ) { [Series("sync", is: $0.status.progress.reduce(0) { $0 + $1.needs.ranges.count })] },
+        PrometheusMetric("corro_sync_chunk_recv_bytes", .counter, "what sync has brought", count: { $0.status.counters.syncBytes }),
+    ]
+
+    private static let ofDatabase: [PrometheusMetric] = [
+        PrometheusMetric(
+            "corro_db_gaps_sum", by: ["peer_state"],
+            "versions that are missing, by the state of who wrote them: `Alive`, `Suspect`, `Down`, or `orphan` for no member"
+        ) { facts in byPeerState(facts.status.progress.map { ($0.actor, $0.needs.count) }, facts) },
+        PrometheusMetric(
+            "corro_db_buffered_changes_v2_total", or: ["corro_db_buffered_changes_total", "corro_db_buffered_changes_rows_total"],
+            by: ["peer_state"], "cells of versions that are here in part, or wait for the schema"
+        ) { facts in byPeerState(facts.figures.bufferedChanges.map { ($0.key, $0.value) }, facts) },
+        PrometheusMetric("corro_db_table_rows_total", by: ["table"], "as `patina_table_rows`", series: rows),
+        PrometheusMetric("corro_db_size", .gauge, "bytes of the database's file", count: { $0.reading.databaseBytes }),
+        PrometheusMetric("corro_db_wal_size", .gauge, "bytes of the file of its write-ahead log", count: { $0.reading.logBytes }),
+    ]
+
+    private static let ofGossip: [PrometheusMetric] = [
+        PrometheusMetric(
+            "corro_gossip_members", .gauge, "other members that are alive or suspected", count: { $0.status.aliveMembers - 1 }),
+        PrometheusMetric("corro_gossip_cluster_size", .gauge, "the same, and at least 1", count: { max(1, $0.status.aliveMembers - 1) }),
+        PrometheusMetric("corro_gossip_member_states", .gauge, "other members that are remembered", count: { $0.others.count }),
+        PrometheusMetric("corro_gossip_member_added", .counter, by: ["traffic"], "members that came, or came back") {
+            [Series("foca", is: $0.figures.membersAdded)]
+        },
+        PrometheusMetric("corro_gossip_member_removed", .counter, by: ["traffic", "kind"], "members that went down, or left") {
+            [Series("foca", "member_down", is: $0.figures.membersRemoved)]
+        },
+    ]
+
+    private static let ofClients: [PrometheusMetric] = [
+        PrometheusMetric(
+            "corro_api_active_streams", by: ["source", "protocol"],
+            "answers under way, the agent's own included: `queries`, `subscriptions`, `updates`"
+        ) { facts in
+            [
+                Series("queries", "http", is: facts.figures.readers.running), Series("subscriptions", "http", is: listeners(facts)),
+                Series("updates", "http", is: facts.reading.tableFollowers),
+            ]
+        },
+        PrometheusMetric("corro_api_queries_count", .counter, "queries, the agent's own included", count: { $0.figures.readers.begun }),
+        PrometheusMetric(
+            "corro_sqlite_pool_read_connections", .gauge, "connections that read", count: { $0.figures.readers.connections }),
+        PrometheusMetric(
+            "corro_sqlite_pool_read_connections_available", .gauge, "those that have nothing to do", count: { $0.figures.readers.idle }),
+        PrometheusMetric(
+            "corro_sqlite_pool_read_connections_waiting", .gauge, "queries that wait for one", count: { $0.figures.readers.waiting }),
+        PrometheusMetric(
+            "corro_sqlite_pool_write_connections_waiting", .gauge, "transactions that wait for the one that writes",
+            count: { $0.status.waitingTransactions }),
+    ]
+
+    private static let ofTransport: [PrometheusMetric] = [
+        PrometheusMetric("corro_transport_connections", .gauge, "connections to other nodes", count: { $0.status.transport.connections }),
+        PrometheusMetric(
+            "corro_peer_connection_accept_total", .counter, "connections that others began", count: { $0.status.transport.acceptsStarted }),
+        PrometheusMetric(
+            "corro_peer_datagram_recv_total", .counter, "datagrams of membership that came",
+            count: { $0.status.transport.datagramsReceived }),
+        PrometheusMetric("corro_peer_datagram_sent_total", .counter, by: ["traffic"], "those that went") {
+            [Series("foca", is: $0.status.transport.datagramsSent)]
+        },
+        PrometheusMetric(
+            "corro_transport_tx_bytes_v2_total", .counter, by: ["traffic"],
+            "what was sent, before compression: `foca` (membership), `broadcast`, `sync`"
+        ) { facts in
+            let counters = facts.status.counters
+            return [
+                Series("foca", is: counters.sent(.membership).bytes), Series("broadcast", is: counters.sent(.broadcast).bytes),
+                Series("sync", is: counters.sent(.sync).bytes),
+            ]
+        },
+        PrometheusMetric(
+            "corro_transport_udp_rx_bytes", .gauge, "bytes of UDP that came since the start", count: { $0.status.transport.bytesReceived }),
+        PrometheusMetric("corro_transport_udp_rx_datagrams", .gauge, "their packets", count: { $0.status.transport.packetsReceived }),
+        PrometheusMetric(
+            "corro_transport_udp_tx_bytes", .gauge, "bytes of UDP that went since the start", count: { $0.status.transport.bytesSent }),
+        PrometheusMetric("corro_transport_udp_tx_datagrams", .gauge, "their packets", count: { $0.status.transport.packetsSent }),
+    ]
+
+    /// Corrosion has no series for a sum of nothing. Here it is 0, so that a graph tells that from an agent that does not answer.
+    private static func byPeerState(_ counts: [(actor: ActorID, count: UInt64)], _ facts: ScrapeFacts) -> [Series] {
+        let states = Dictionary(facts.others.map { ($0.record.actor, $0.state) }) { first, _ in first }
+        var sums: [String: Double] = [:]
+        for (actor, count) in counts where count > 0 {
+            let label =
+                switch states[actor] {
+                case .alive: "Alive"
+                case .suspect: "Suspect"
+                case .down, .left: "Down"
+                case nil: "orphan"
+                }
+            sums[label, default: 0] += Double(count)
+        }
+        return ["Alive", "Suspect", "Down", "orphan"].map { Series($0, is: sums[$0] ?? 0) }
+    }
+}

@@ -1,0 +1,158 @@
+import PatinaAccess
+import PatinaProtocol
+
+extension PrometheusMetric {
+    static let ours = ofHost + ofStatus + ofData + ofResources
+
+    private static let ofHost: [PrometheusMetric] = [
+        PrometheusMetric("patina_build_info", by: ["version"], "always 1") { facts in
+            facts.condition.map { [Series($0.build, is: 1)] } ?? []
+        },
+        PrometheusMetric("patina_trouble", by: ["kind"], "troubles of this host at present; every kind is always there") { facts in
+            Trouble.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.troubles.count { $0.kind == kind }) }
+        },
+        PrometheusMetric(
+            "patina_members", by: ["state"], "members that are remembered, this node included: `alive`, `suspect`, `down`, `left`"
+        ) { facts in Member.State.allCases.map { state in Series(state.label, is: facts.members.count { $0.state == state }) } },
+        PrometheusMetric(
+            "patina_behind_seconds", .gauge, "for how long this node has lacked versions that it knows of; 0 when it lacks none",
+            value: { $0.condition?.behind.inSeconds }),
+        PrometheusMetric(
+            "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
+            "how long the writes of a region took to get here over the last two minutes, as quantiles 0.5 and 0.99. No series without "
+                + "writes; `none` for hosts that say no region"
+        ) { facts in
+            facts.lags.flatMap {
+                [Series($0.region, "0.5", is: $0.median.inSeconds), Series($0.region, "0.99", is: $0.percentile99.inSeconds)]
+            }
+        },
+        PrometheusMetric(
+            "patina_waiting", by: ["for"],
+            "what waits, and for what: `merge` (chunks of other nodes), `writer` (transactions), `reader` (queries), `chunks` (versions "
+                + "that are here in part), `schema` (versions that need a table or column), `fit` (values and rows that no table takes)"
+        ) { facts in
+            let status = facts.status
+            return [
+                Series("merge", is: status.queueLength), Series("writer", is: status.waitingTransactions),
+                Series("reader", is: facts.figures.readers.waiting),
+                Series("chunks", is: status.progress.reduce(0) { $0 + $1.partials.count }), Series("schema", is: status.waitingVersions),
+                Series("fit", is: status.heldValues),
+            ]
+        },
+    ]
+
+    /// Measures that have another name here than theirs would give; nil for those that are a series of one above.
+    private static let otherNames: [String: String?] = [
+        "members": nil, "partial": nil, "queue_size": nil, "unapplied": nil, "waiting_for_schema": nil, "gaps": "missing_versions",
+        "p99_lag": "lag_p99_seconds",
+    ]
+
+    private static let ofStatus = AgentMeasure.all.compactMap { measure -> PrometheusMetric? in
+        guard let name = otherNames[measure.name] ?? measure.name.replacing(".", with: "_") else { return nil }
+        let isCounter = measure.kind == .counter
+        let meaning = measure.meaning.replacing("; null where", with: "; missing where")
+        return PrometheusMetric(
+            "patina_\(name)\(isCounter ? "_total" : "")", isCounter ? .counter : .gauge,
+            measure.unit == .truth ? "1 when " + meaning.replacing("; false ", with: "; 0 ") : meaning,
+            value: { facts in
+                switch measure.value(facts.status) {
+                case .boolean(let truth): truth ? 1 : 0
+                case .real(let number): number
+                case let other: Double(String(decoding: other.json(), as: UTF8.self))
+                }
+            })
+    }
+
+    private static let ofData: [PrometheusMetric] = [
+        PrometheusMetric("patina_table_rows", by: ["table"], "rows; missing until they were [counted](#rows-and-sizes)", series: rows),
+        PrometheusMetric("patina_table_bytes", by: ["table"], "what a table takes of the database, with its indexes and clocks") { facts in
+            facts.tables.compactMap { table in table.bytes.map { Series(table.name, is: $0) } }
+        },
+        PrometheusMetric(
+            "patina_table_changes_total", .counter, by: ["table"], "rows that were inserted, changed or deleted, here or by other nodes"
+        ) { facts in facts.tables.map { Series($0.name, is: $0.changes) } },
+        PrometheusMetric(
+            "patina_conflicts_total", .counter, "rows of other nodes that met a [concurrent write](#conflicts) here, and lost or won",
+            count: { $0.reading.tables.reduce(UInt64.zero) { $0 + $1.conflicts } }),
+        PrometheusMetric(
+            "patina_transactions_total", .counter, "transactions of this node's clients that changed something",
+            count: { $0.status.counters.versionsCommitted }),
+        PrometheusMetric(
+            "patina_merged_versions_total", .counter, "transactions of other nodes that became complete here",
+            count: { $0.status.counters.versionsApplied }),
+        PrometheusMetric(
+            "patina_refused_writes_total", .counter, by: ["reason"],
+            "transactions that were not committed: " + NodeFigures.Refusal.allCases.map { "`\($0.rawValue)`" }.joined(separator: ", ")
+                + "; and as `peer` chunks of other nodes that were not taken"
+        ) { facts in
+            NodeFigures.Refusal.allCases.map { Series($0.rawValue, is: facts.figures.refusedWrites[$0] ?? 0) }
+                + [Series("peer", is: facts.status.counters.chunksRefused)]
+        },
+        PrometheusMetric(
+            "patina_subscriptions", .gauge, "different queries that are followed, or kept for a client that may come back",
+            count: { $0.reading.subscriptions.count }),
+        PrometheusMetric("patina_subscription_listeners", .gauge, "clients that listen to them", count: listeners),
+        PrometheusMetric(
+            "patina_subscription_cost_seconds_total", .counter, "processor time that their queries have taken",
+            value: { $0.reading.subscriptionCost.inSeconds }),
+        PrometheusMetric(
+            "patina_subscription_backlog", .gauge, "changes that the listener has yet to take that is furthest behind",
+            count: { $0.reading.subscriptions.map(\.backlog).max() ?? 0 }),
+        PrometheusMetric(
+            "patina_subscription_stalled_seconds", .gauge, "the longest time for which a listener has taken nothing of what waits for it",
+            value: { ($0.reading.subscriptions.map(\.stalled).max() ?? .zero).inSeconds }),
+    ]
+
+    private static let ofResources: [PrometheusMetric] = [
+        PrometheusMetric(
+            "patina_certificate_days_left", by: ["use"], "until a certificate ends, negative afterwards: `gossip`, `gossip_client`, `api`"
+        ) { facts in facts.certificates.map { Series($0.use, is: (Double($0.seconds) / 86.4).rounded() / 1_000) } },
+        PrometheusMetric(
+            "patina_memory_bytes", by: ["budget"],
+            "memory in use: `statements` of clients, `results` of subscriptions, changes that wait for a `merge`, changes that are kept for "
+                + "`broadcast`"
+        ) { facts in
+            [
+                Series("statements", is: facts.figures.queryBytes), Series("results", is: facts.reading.resultBytes),
+                Series("merge", is: facts.figures.pendingBytes), Series("broadcast", is: facts.figures.cachedBytes),
+            ]
+        },
+        PrometheusMetric("patina_memory_limit_bytes", by: ["budget"], "what each of those may take, and as `all` what the agent lives in") {
+            $0.memoryLimits.map { Series($0.budget, is: $0.bytes) }
+        },
+    ]
+
+    /// As all of Prometheus's client libraries call them.
+    static let ofProcess: [PrometheusMetric] = [
+        PrometheusMetric("process_cpu_seconds_total", .counter, "processor time", value: { $0.process?.processorSeconds }),
+        PrometheusMetric(
+            "process_resident_memory_bytes", .gauge, "memory, with the pages of the database that are mapped",
+            value: { $0.process.map { Double($0.residentBytes) } }),
+        PrometheusMetric("process_virtual_memory_bytes", .gauge, "address space", value: { $0.process.map { Double($0.virtualBytes) } }),
+        PrometheusMetric("process_threads", .gauge, "threads", value: { $0.process.map { Double($0.threads) } }),
+        PrometheusMetric("process_open_fds", .gauge, "open files and connections", value: { $0.process?.descriptors.map { Double($0) } }),
+        PrometheusMetric("process_max_fds", .gauge, "how many there may be", value: { $0.process.map { Double($0.descriptorLimit) } }),
+        PrometheusMetric("process_start_time_seconds", .gauge, "when the agent was started, since 1970", value: { $0.process?.started }),
+    ]
+
+    static func rows(_ facts: ScrapeFacts) -> [Series] {
+        facts.tables.compactMap { table in table.rows.map { Series(table.name, is: $0) } }
+    }
+
+    static func listeners(_ facts: ScrapeFacts) -> Int { facts.reading.subscriptions.reduce(0) { $0 + $1.listeners } }
+}
+
+extension Duration {
+    fileprivate var inSeconds: Double { Double(nanoseconds) / 1e9 }
+}
+
+extension Member.State {
+    fileprivate var label: String {
+        switch self {
+        case .alive: "alive"
+        case .suspect: "suspect"
+        case .down: "down"
+        case .left: "left"
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import PatinaAccess
+
+/// A measurement for Prometheus, declared once: the answer to a scrape and the tables of `docs/monitoring.md` follow from it. A new one is
+/// an entry of `ours`, or an `AgentMeasure`, each of which becomes one.
+struct PrometheusMetric: Sendable {
+    enum Kind: String, Sendable { case gauge, counter, histogram, summary }
+
+    /// One line of an answer.
+    struct Series: Sendable {
+        /// The values of the metric's labels, in their order.
+        var labels: [String] = []
+        var value: Double
+        /// What a histogram puts behind its name.
+        var suffix = ""
+
+        init(_ labels: String..., is value: Double) { (self.labels, self.value) = (labels, value) }
+        init(_ labels: String..., is value: some BinaryInteger) { (self.labels, self.value) = (labels, Double(value)) }
+    }
+
+    let name: String
+    /// Other names, under which the same is told.
+    var aliases: [String] = []
+    let kind: Kind
+    let labels: [String]
+    /// A sentence without its full stop, in Markdown.
+    let meaning: String
+    /// None where nobody knows, or it is not to be told.
+    let series: @Sendable (ScrapeFacts) -> [Series]
+
+    init(
+        _ name: String, or aliases: [String] = [], _ kind: Kind = .gauge, by labels: [String], _ meaning: String,
+        series: @escaping @Sendable (ScrapeFacts) -> [Series]
+    ) {
+        (self.name, self.aliases, self.kind, self.labels, self.meaning, self.series) = (name, aliases, kind, labels, meaning, series)
+    }
+
+    init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, value: @escaping @Sendable (ScrapeFacts) -> Double?) {
+        self.init(name, kind, by: [], meaning) { facts in value(facts).map { [Series(is: $0)] } ?? [] }
+    }
+
+    init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, count: @escaping @Sendable (ScrapeFacts) -> some FixedWidthInteger & Sendable) {
+        self.init(name, kind, by: [], meaning) { [Series(is: count($0))] }
+    }
+
+    static let all = ours + ofProcess + ofCorrosion
+}
+
+extension PrometheusMetric {
+    /// Prometheus's text format 0.0.4.
+    static func text(of metrics: [PrometheusMetric] = all, _ facts: ScrapeFacts) -> String {
+        var text = ""
+        for metric in metrics {
+            let series = metric.series(facts)
+            guard !series.isEmpty else { continue }
+            for name in [metric.name] + metric.aliases {
+                text += "# HELP \(name) \(metric.help)\n# TYPE \(name) \(metric.kind.rawValue)\n"
+                for each in series {
+                    let pairs = zip(metric.labels, each.labels).map { "\($0)=\"\(escaped($1))\"" }
+                    text += "\(name)\(each.suffix)\(pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}") \(number(each.value))\n"
+                }
+            }
+        }
+        return text
+    }
+
+    /// The meaning without its marks, and without where its links lead.
+    private var help: String {
+        var (bytes, isInLink, last): ([UInt8], Bool, UInt8) = ([], false, 0)
+        for byte in meaning.utf8 {
+            if byte == UInt8(ascii: "("), last == UInt8(ascii: "]") { isInLink = true }
+            if !isInLink, !"`[]\\\n".utf8.contains(byte) { bytes.append(byte) }
+            if byte == UInt8(ascii: ")") { isInLink = false }
+            last = byte
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Names of tables and regions may have anything in them. By scalars: a quote with a mark on it is no `Character` of its own.
+    private static func escaped(_ value: String) -> String {
+        var text = ""
+        for scalar in value.unicodeScalars {
+            switch scalar {
+            case "\\": text += "\\\\"
+            case "\"": text += "\\\""
+            case "\n": text += "\\n"
+            default: text.unicodeScalars.append(scalar)
+            }
+        }
+        return text
+    }
+
+    /// Whole numbers have neither point nor exponent: scripts compare them as integers.
+    static func number(_ value: Double) -> String {
+        if let whole = Int64(exactly: value) { return "\(whole)" }
+        return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"
+    }
+
+    static func series(of histogram: NodeFigures.Histogram) -> [Series] {
+        var count: UInt64 = 0
+        func named(_ suffix: String, _ series: Series) -> Series {
+            var series = series
+            series.suffix = suffix
+            return series
+        }
+        let bounds = NodeFigures.Histogram.bounds.map { number(Double($0) / 1_000) } + ["+Inf"]
+        let buckets = zip(bounds, histogram.counts).map { bound, within in
+            count += within
+            return named("_bucket", Series(bound, is: count))
+        }
+        return buckets + [named("_sum", Series(is: histogram.seconds)), named("_count", Series(is: count))]
+    }
+
+    /// A table of `docs/monitoring.md`.
+    static func table(_ metrics: [PrometheusMetric]) -> String {
+        let rows = metrics.map { metric in
+            let names = ([metric.name] + metric.aliases).map { "`\($0)`" }.joined(separator: ", ")
+            let labels = metric.labels.filter { $0 != "le" }.map { "`\($0)`" }.joined(separator: ", ")
+            return "| \(names) | \(metric.kind.rawValue) | \(labels) | \(metric.meaning) |\n"
+        }
+        return "| name | type | labels | meaning |\n|---|---|---|---|\n" + rows.joined()
+    }
+}

@@ -1,0 +1,91 @@
+import PatinaWeb
+import Synchronization
+
+/// Answers scrapes: at any path, as Corrosion does.
+///
+/// Whoever reaches the port may ask, so what it costs does not grow with how many do: all who wait share one answer, and the next one is
+/// made after a rest. Each gets what was collected after it had asked.
+final class ScrapeHandler: WebHandler {
+    enum Limits {
+        /// Scrapes that wait for an answer; one more gets 503.
+        static let waiting = 64
+        /// Between the end of one answer and the beginning of the next.
+        static let rest = Duration.milliseconds(100)
+        /// Bytes of a request's head, and requests of one HTTP/2 connection.
+        static let headBytes = 8 << 10
+        static let streams = 8
+    }
+
+    private struct State {
+        var waiting: [Exchange] = []
+        var isCollecting = false
+    }
+
+    private let token: [UInt8]?
+    private let collect: @Sendable () async -> String?
+    private let state = Mutex(State())
+
+    /// - Parameters:
+    ///   - token: demanded of every request; nil: nothing is.
+    ///   - collect: makes an answer; nil when the node has ended. Never called concurrently.
+    init(token: String?, collect: @escaping @Sendable () async -> String?) {
+        self.token = token.map { Array($0.utf8) }
+        self.collect = collect
+    }
+
+    func accept(_ head: RequestHead) -> Acceptance {
+        guard isAllowed(head) else {
+            let advice = "send 'Authorization: Bearer TOKEN', with telemetry.prometheus.token"
+            return .refuse(Self.text(401, advice, [HeaderField("www-authenticate", "Bearer")]))
+        }
+        guard head.method == .get || head.method == .head else {
+            return .refuse(Self.text(405, "this port has metrics alone: GET /metrics", [HeaderField("allow", "GET, HEAD")]))
+        }
+        return .read(bodyLimit: 0)
+    }
+
+    func tooLarge(_ head: RequestHead, limit: Int) -> Response { Self.text(413, "a scrape has no body") }
+
+    func answer(_ request: Request, _ exchange: Exchange) {
+        if request.head.hasPath("/health") { return exchange.respond(status: 200, contentType: "text/plain", body: Array("OK".utf8)) }
+        let (hasRoom, begins) = state.withLock { state in
+            guard state.waiting.count < Limits.waiting else { return (false, false) }
+            state.waiting.append(exchange)
+            defer { state.isCollecting = true }
+            return (true, !state.isCollecting)
+        }
+        if !hasRoom { exchange.respond(Self.text(503, "\(Limits.waiting) scrapes wait already: try again later")) }
+        if begins { Task { await serve() } }
+    }
+
+    private func serve() async {
+        while true {
+            let waiting = state.withLock { state in
+                defer { state.waiting = [] }
+                state.isCollecting = !state.waiting.isEmpty
+                return state.waiting
+            }
+            if waiting.isEmpty { return }
+            let found = await collect().map {
+                Response(status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: Array($0.utf8))
+            }
+            for exchange in waiting { exchange.respond(found ?? Self.text(503, "the node is on its way down")) }
+            try? await Task.sleep(for: Limits.rest)
+        }
+    }
+
+    private func isAllowed(_ head: RequestHead) -> Bool {
+        guard let token else { return true }
+        let parts = head.authorization.first?.split(separator: " ", maxSplits: 1) ?? []
+        guard parts.count == 2, parts[0].lowercased() == "bearer" else { return false }
+        // Takes the same time wherever the difference is.
+        let given = Array(parts[1].utf8)
+        var difference = UInt8(given.count == token.count ? 0 : 1)
+        for index in token.indices { difference |= token[index] ^ (index < given.count ? given[index] : 0) }
+        return difference == 0
+    }
+
+    private static func text(_ status: Int, _ line: String, _ fields: [HeaderField] = []) -> Response {
+        Response(status: status, contentType: "text/plain; charset=utf-8", fields: fields, body: Array((line + "\n").utf8))
+    }
+}

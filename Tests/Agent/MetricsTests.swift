@@ -1,0 +1,127 @@
+import Foundation
+import PatinaAccess
+import PatinaProtocol
+import Testing
+
+@testable import PatinaAgent
+
+/// Goal: what a scrape says for given facts. Method: the declarations, without a node. `scripts/e2e/metrics.py` has real ones.
+@Suite struct MetricsTests {
+    private static let own = ActorID(high: 1, low: 1)
+
+    private func lines(_ facts: ScrapeFacts) -> Set<Substring> { Set(PrometheusMetric.text(facts).split(separator: "\n")) }
+
+    private func parse(_ lines: String, as dialect: Dialect = .patina) throws -> AgentConfiguration {
+        let text = "[db]\npath = 'a'\n[gossip]\naddr = '127.0.0.1:1'\nplaintext = true\n[api]\naddr = '127.0.0.1:2'\n" + lines
+        return try AgentConfiguration.parse(text, file: "c.toml", dialect: dialect)
+    }
+
+    @Test("metrics: the documentation has their tables, and no name stands twice")
+    func documentation() throws {
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/monitoring.md")
+        let text = try String(contentsOf: page.standardized, encoding: .utf8)
+        for metrics in [PrometheusMetric.ours, PrometheusMetric.ofProcess, PrometheusMetric.ofCorrosion] {
+            let isThere = text.contains(PrometheusMetric.table(metrics))
+            #expect(isThere, "write this:\n\(PrometheusMetric.table(metrics))")
+        }
+        let names = PrometheusMetric.all.flatMap { [$0.name] + $0.aliases }
+        #expect(Set(names).count == names.count)
+    }
+
+    @Test("metrics: what is missing is summed up by the state of who wrote it, and ranges are counted for sync")
+    func gaps() {
+        let actors = (2...5).map { ActorID(high: $0, low: 1) }
+        var scattered = IntervalSet(1...2)
+        scattered.insert(7...9)
+        let needs = [scattered, IntervalSet(1...10), IntervalSet(1...100), IntervalSet(1...3_000_000_000)]
+        let progress = zip(actors, needs).map { AgentStatus.Progress(actor: $0, head: $1.max ?? 0, needs: $1, partials: []) }
+        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own, aliveMembers: 2, gaps: 7, progress: progress))
+        facts.members = zip([Self.own] + actors, [Member.State.alive, .alive, .down, .left]).map { actor, state in
+            Member(record: MemberRecord(actor: actor, address: loopback, generation: 1), incarnation: 0, state: state)
+        }
+        facts.figures.bufferedChanges = [actors[0]: 300]
+        let expected: Set<Substring> = [
+            #"corro_db_gaps_sum{peer_state="Alive"} 5"#, #"corro_db_gaps_sum{peer_state="Suspect"} 0"#,
+            #"corro_db_gaps_sum{peer_state="Down"} 110"#, #"corro_db_gaps_sum{peer_state="orphan"} 3000000000"#,
+            #"corro_sync_client_needed_v2{traffic="sync"} 5"#, #"corro_sync_client_needed{traffic="sync"} 5"#,
+            #"corro_db_buffered_changes_v2_total{peer_state="Alive"} 300"#, #"corro_db_buffered_changes_total{peer_state="Alive"} 300"#,
+            "corro_gossip_members 1", "corro_gossip_member_states 3", #"patina_members{state="alive"} 2"#, "patina_missing_versions 7",
+            "patina_caught_up 1",
+        ]
+        #expect(expected.subtracting(lines(facts)) == [])
+    }
+
+    @Test("metrics: buckets hold all that is within their bound, the bound included")
+    func histogram() {
+        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own))
+        for lag in [Duration.zero, .seconds(1), .milliseconds(1_500), .seconds(61)] { facts.figures.commitLag.record(lag) }
+        let name = "corro_agent_changes_commit_lag_seconds"
+        let buckets = [("0.001", 1), ("0.2", 1), ("1", 2), ("2", 3), ("60", 3), ("+Inf", 4)].map { "\(name)_bucket{le=\"\($0)\"} \($1)" }
+        #expect(Set((buckets + ["\(name)_sum 63.5", "\(name)_count 4"]).map { $0[...] }).subtracting(lines(facts)) == [])
+    }
+
+    @Test("metrics: no name of a table ends its label or its line")
+    func escaping() {
+        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own))
+        facts.tables = [NodeReading.Table(name: "a\"\u{301}} 1\r\nb\\")]
+        let expected = Array("\npatina_table_changes_total{table=\"a\\\"\u{301}} 1\r\\nb\\\\\"} 0\n".utf8)
+        #expect(Array(PrometheusMetric.text(facts).utf8).firstRange(of: expected) != nil)
+    }
+
+    @Test("metrics: tables beyond the limit are summed up, and who has a series keeps it")
+    func boundedTables() {
+        var labels = ScrapeLabels(tables: BoundedLabel(limit: 2))
+        func told(_ names: String...) -> [String] {
+            let tables = names.map { name in
+                var table = NodeReading.Table(name: name)
+                table.rows = 10
+                return table
+            }
+            return labels.bounded(tables).map { "\($0.name) \($0.rows ?? 0)" }
+        }
+        #expect(told("b", "c", "d", "other") == ["b 10", "c 10", "other 20"])
+        #expect(told("a", "b", "c", "d") == ["b 10", "c 10", "other 20"])
+        #expect(told("a", "c", "d") == ["a 10", "c 10", "other 10"])
+    }
+
+    @Test("metrics: of regions beyond the limit the slowest is told, and no host has a series")
+    func boundedRegions() {
+        var labels = ScrapeLabels(regions: BoundedLabel(limit: 1))
+        let origins: [(OriginLag.Origin, Int)] = [(.region(""), 1), (.region("b"), 3), (.region("c"), 2), (.host(Self.own), 9)]
+        let lags = labels.bounded(origins.map { OriginLag($0, median: .seconds($1), percentile99: .seconds(2 * $1)) })
+        #expect(lags.map(\.region) == ["none", "other"])
+        #expect(lags.map(\.percentile99) == [.seconds(2), .seconds(6)])
+    }
+
+    @Test("metrics: Corrosion's key is taken in both spellings, and without it there are none", arguments: [Dialect.patina, .corrosion])
+    func key(dialect: Dialect) throws {
+        #expect(try parse("", as: dialect).metrics.address == nil)
+        for lines in ["[telemetry]\nprometheus.addr = '0.0.0.0:9090'", "[telemetry.prometheus]\nbind_addr = '0.0.0.0:9090'"] {
+            let configuration = try parse(lines, as: dialect)
+            #expect(configuration.metrics.address == Address("0.0.0.0:9090") && configuration.warnings == [])
+        }
+    }
+
+    @Test(
+        "metrics: a key with which earlier versions started ends only who is called as corrosion (lines)",
+        arguments: ["[telemetry]\nprometheus.addr = 'localhost:9090'", "[telemetry.prometheus]"])
+    func mistakes(lines: String) throws {
+        #expect(try parse(lines).warnings.count == 1 && parse(lines).metrics.address == nil)
+        #expect(throws: ConfigurationError.self) { try parse(lines, as: .corrosion) }
+    }
+
+    @Test("metrics: a token that would not be demanded ends the start (line)", arguments: ["token = ''", "tokn = 'a'", "bearer = 'a'"])
+    func guards(line: String) {
+        #expect(throws: ConfigurationError.self) { try parse("[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n" + line) }
+    }
+
+    @Test(
+        "metrics: tables are not told to everybody where the HTTP API does not tell them (api, metrics, told)",
+        arguments: [
+            ("", "", true), ("", "tables = false", false), ("authorization.bearer = 's'", "", false),
+            ("authorization.bearer = 's'", "token = 't'", true), ("authorization.bearer = 's'", "tables = true", true),
+        ])
+    func tables(api: String, metrics: String, isTold: Bool) throws {
+        #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").metricsTellTables == isTold)
+    }
+}

@@ -139,7 +139,9 @@ def test_numbers(workspace: Workspace) -> None:
     second.client().execute("INSERT INTO shared (name, value) VALUES ('both', 2)")
     first.start()
     for agent in (first, second):
-        agent.tells({"patina_conflicts_total": 1, 'patina_table_rows{table="shared"}': 1, 'patina_table_rows{table="rows"}': 50})
+        agent.tells({'patina_table_rows{table="shared"}': 1, 'patina_table_rows{table="rows"}': 50})
+    # The winner may never be sent what has lost.
+    first.tells({"patina_conflicts_total": 1})
 
     first.client().execute("DELETE FROM rows WHERE id <= 20", "UPDATE rows SET number = 1 WHERE id > 45")
     for statement in ("INSERT INTO rows (id) VALUES (50)", "INSERT INTO nowhere VALUES (1)", "INSERT INTO"):

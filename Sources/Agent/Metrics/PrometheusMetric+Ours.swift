@@ -109,8 +109,8 @@ extension PrometheusMetric {
         ) { facts in facts.certificates.map { Series($0.use, is: (Double($0.seconds) / 86.4).rounded() / 1_000) } },
         PrometheusMetric(
             "patina_memory_bytes", by: ["budget"],
-            "memory in use: `statements` of clients, `results` of subscriptions, changes that wait for a `merge`, changes that are kept for "
-                + "`broadcast`"
+            "memory in use: `statements` of clients, `results` of subscriptions, changes that wait for a `merge`, changes that are kept "
+                + "for `broadcast`"
         ) { facts in
             [
                 Series("statements", is: facts.figures.queryBytes), Series("results", is: facts.reading.resultBytes),

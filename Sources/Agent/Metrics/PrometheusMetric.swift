@@ -38,7 +38,10 @@ struct PrometheusMetric: Sendable {
         self.init(name, kind, by: [], meaning) { facts in value(facts).map { [Series(is: $0)] } ?? [] }
     }
 
-    init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, count: @escaping @Sendable (ScrapeFacts) -> some FixedWidthInteger & Sendable) {
+    init(
+        _ name: String, _ kind: Kind = .gauge, _ meaning: String,
+        count: @escaping @Sendable (ScrapeFacts) -> some FixedWidthInteger & Sendable
+    ) {
         self.init(name, kind, by: [], meaning) { [Series(is: count($0))] }
     }
 

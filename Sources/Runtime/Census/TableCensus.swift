@@ -6,7 +6,7 @@ import PatinaStore
 /// Knows how many rows and bytes the tables have, without making anybody wait for it.
 ///
 /// Rows are counted once, and follow the commits from then on. A table is looked at again only when somebody asks, it has changed, and
-/// enough time has passed that all looking together takes a five-hundredth of one processor. The thread that does it is there meanwhile only.
+/// enough time has passed that all looking together takes a five-hundredth of one processor. Its thread is there meanwhile only.
 final class TableCensus: Sendable {
     enum Limits {
         /// Between two looks at a table, at least.

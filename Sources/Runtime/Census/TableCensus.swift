@@ -11,6 +11,8 @@ final class TableCensus: Sendable {
     enum Limits {
         /// Between two looks at a table, at least.
         static let rest = Duration.seconds(10)
+        /// Before a table that takes several steps is counted again, where nothing was written while it was.
+        static let longRest = Duration.seconds(86_400)
         /// So many times as long as counting, or measuring, has taken lies before the next time.
         static let restFactor = 1_000
         /// So many times as long as a step has taken lies before the next one: the log can begin anew, and the disk serve others.
@@ -28,6 +30,8 @@ final class TableCensus: Sendable {
         var table: TableActivity.Entry
         var at: Instant
         var cost: Duration
+        /// Of a count that is dear and exact, which the commits keep right.
+        var isLasting = false
     }
 
     private struct Known: Sendable {
@@ -122,7 +126,9 @@ final class TableCensus: Sendable {
             state.known = Dictionary(zip(entries.map(\.name), known)) { first, _ in first }
             let crowd = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
             // Tables that change share the time.
-            func isDue(_ last: Finding?) -> Bool { last.map { now - $0.at >= max(rest, $0.cost * restFactor * crowd) } ?? true }
+            func isDue(_ last: Finding?) -> Bool {
+                last.map { now - $0.at >= max($0.isLasting ? Limits.longRest : rest, $0.cost * restFactor * crowd) } ?? true
+            }
             let jobs = zip(entries, known).map { entry, known in
                 Job(
                     name: entry.name, counts: known.hasOldRows(entry) && isDue(known.rows),
@@ -149,6 +155,8 @@ final class TableCensus: Sendable {
         var table: TableActivity.Entry?
         var count = TableSurveyor.Count()
         var cost = Duration.zero
+        var steps = 0
+        let began = Instant.now
     }
 
     /// Tables take steps in turn, so that small ones do not wait for a large one.
@@ -166,13 +174,14 @@ final class TableCensus: Sendable {
                 work.table = table
                 if work.job.counts {
                     let (isGoing, took) = pace.step { (try? surveyor.advance(&work.count, of: table)) != nil }
-                    work.cost += took
+                    // Where the disk is read, the processor's time says little.
+                    (work.cost, work.steps) = (work.steps == 0 ? took : Instant.now - work.began, work.steps + 1)
                     guard !pace.isStopped else { return }
                     if isGoing, !work.count.isComplete {
                         unfinished.append(work)
                         continue
                     }
-                    keep(isGoing ? work.count.rows : nil, counted: table, cost: work.cost)
+                    keep(isGoing ? work.count.rows : nil, counted: table, cost: work.cost, isLarge: work.steps > 1)
                 }
                 if work.job.measures { measure(table, surveyor, &pace) }
                 guard !pace.isStopped else { return }
@@ -181,14 +190,16 @@ final class TableCensus: Sendable {
         }
     }
 
-    private func keep(_ rows: UInt64?, counted before: TableActivity.Entry, cost: Duration) {
+    private func keep(_ rows: UInt64?, counted before: TableActivity.Entry, cost: Duration, isLarge: Bool) {
         let after = entries.first { $0.name == before.name && $0.life == before.life } ?? before
         state.withLock { state in
             var finding = Finding(value: rows, table: before, at: .now, cost: cost)
             // Nobody knows which of the rows that came meanwhile were counted, and what is known has seen them all.
             let doubt = after.sums.changes &- before.sums.changes
+            finding.isLasting = isLarge && rows != nil && doubt == 0
             if let rows, let followed = state.known[before.name]?.rows(of: before), max(rows, followed) - min(rows, followed) <= doubt {
                 finding.value = followed
+                if state.known[before.name]?.rows?.isLasting == true { finding.isLasting = isLarge }
             }
             state.known[before.name]?.rows = finding
             state.looks += 1

@@ -148,6 +148,17 @@ import Testing
         #expect(await eager.tables().map(\.rows) == [990, 0, 0] && eager.looks == 8)
     }
 
+    @Test("census: a large table that changes is measured again, and not counted again")
+    func largeTable() async throws {
+        let store = try open("0.db")
+        try run(store, fill("c", 1...21_000))
+        let census = TableCensus(try store.readers(), rest: .zero, restFactor: 0, wallClock: systemWallClock)
+        try await eventually("all is measured") { await census.tables().allSatisfy { $0.bytes != nil } && census.isIdle }
+        try run(store, "DELETE FROM c WHERE id <= 10")
+        try await eventually("the table is looked at") { await census.tables()[2].rows == 20_990 && census.looks > 6 && census.isIdle }
+        #expect(census.looks == 7)
+    }
+
     @Test("census: rates are those of the last minute")
     func rates() {
         var rates = ChangeRates(start: .zero)

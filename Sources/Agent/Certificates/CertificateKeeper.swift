@@ -1,4 +1,5 @@
 import Glibc
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -10,9 +11,9 @@ final class CertificateKeeper: Sendable {
     enum Limits {
         /// Between two looks at the files.
         static let period = Duration.seconds(30)
-        /// A certificate that has less time left, in seconds, is warned of…
-        static let notice = 14 * 86_400
-        /// …and again after so many.
+        /// A certificate that has fewer days left is warned of, unless the configuration says otherwise…
+        static let noticeDays = 14
+        /// …and again after so many seconds.
         static let repetition = 86_400
     }
 
@@ -69,11 +70,13 @@ final class CertificateKeeper: Sendable {
         /// When each certificate was last warned of, because it ends, and because it does not say that it is a member's.
         var warnings: [Certificate: time_t] = [:]
         var doubts: [Certificate: time_t] = [:]
+        var symptoms: [Symptom] = []
     }
 
     private let identity: ServerIdentity?
     private let gossip: GossipFiles
     private let renewGossip: @Sendable () throws -> Void
+    private let noticeDays: Int
     private let logger: Logger
     private let state: Monitor<State>
 
@@ -83,14 +86,16 @@ final class CertificateKeeper: Sendable {
     ///   - identity: of the HTTP API; nil: it has no TLS.
     ///   - renewGossip: has new connections to other nodes use the files of `security` as they are now; throws when it cannot. May block.
     init(
-        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, logger: Logger,
+        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = Limits.noticeDays, logger: Logger,
         renewGossip: @escaping @Sendable () throws -> Void = {}
     ) {
         self.identity = identity
+        self.noticeDays = noticeDays
         self.logger = logger
         self.renewGossip = renewGossip
         gossip = GossipFiles(security)
         state = Monitor(State(gossip: gossip.read()))
+        judge()
     }
 
     /// Looks at the files until `stop`, on a thread of its own.
@@ -140,15 +145,29 @@ final class CertificateKeeper: Sendable {
         }
         for change in news.changes { logger.notice("\(change)") }
         for fault in news.faults where isAsked || !known.contains(fault) { logger.error("\(fault)") }
+        judge()
         return news
     }
 
+    /// Those of the last look: it is asked far more often than certificates change, or are worth reading.
+    var symptoms: [Symptom] { state.withLock { $0.symptoms } }
+
+    private func judge() {
+        let found = symptoms(at: time(nil))
+        state.withLock { $0.symptoms = found }
+    }
+
     /// Files that cannot be used, and certificates that end soon, or have ended, a sentence each.
-    func problems(at now: time_t) -> [String] {
-        state.withLock { $0.faults }
-            + ending(at: now).map { certificate, end in
-                "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "ended" : "ends") at \(text(of: end))"
-            } + nameless.map(Self.advice)
+    func problems(at now: time_t) -> [String] { symptoms(at: now).map(\.text) }
+
+    private func symptoms(at now: time_t) -> [Symptom] {
+        let ends = ending(at: now).map { certificate, end in
+            let matter = "the certificate \(certificate.path) (\(certificate.key)) \(end <= now ? "ended" : "ends") at \(text(of: end))"
+            let advice = "put a new one and its key in its place (`patina tls` makes them), which needs no restart"
+            return Symptom(.certificate, "\(matter): \(advice)", about: certificate.key)
+        }
+        return state.withLock { $0.faults }.map { Symptom(.certificate, $0) } + ends
+            + nameless.map { Symptom(.certificate, Self.advice($0)) }
     }
 
     /// When each ends, in seconds since 1970.
@@ -183,7 +202,7 @@ final class CertificateKeeper: Sendable {
                 Certificate(key: "api.tls.cert_file", path: identity.files.server.certificate, pem: identity.certificate))
         }
         return certificates.compactMap { certificate in
-            guard let end = (try? X509Certificate(pem: certificate.pem))?.expiration, end - now < Limits.notice else { return nil }
+            guard let end = (try? X509Certificate(pem: certificate.pem))?.expiration, end - now < noticeDays * 86_400 else { return nil }
             return (certificate, end)
         }
     }

@@ -35,6 +35,9 @@ public struct AgentConfiguration: Sendable {
     /// that asks for no token. One sentence each.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
+    /// `[troubles]`
+    var troubles = TroubleSettings()
+    var certificateDays = CertificateKeeper.Limits.noticeDays
     /// The file has a token in it. One from the environment is none.
     var hasSecretsInFile = false
     /// The keys as the file and the environment gave them, by their proper names.

@@ -41,7 +41,7 @@ enum KnownKeys {
             "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry",
         ].map { Key(path: parts($0), aliases: [], use: .accepted) }
 
-    static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper"]
+    static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper", "troubles"]
 
     /// The key that a path means, its aliases and wildcards resolved.
     static func find(_ path: [String]) -> Key? {

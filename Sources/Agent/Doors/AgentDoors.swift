@@ -1,4 +1,3 @@
-import Glibc
 import PatinaAccess
 import PatinaIO
 import PatinaLogging
@@ -39,7 +38,9 @@ struct AgentDoors: Sendable {
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentDoors {
         let identity = try identity(configuration.api.tls)
-        let certificates = CertificateKeeper(identity, configuration.gossip.security, logger: log.logger(label: "patina.agent")) {
+        let certificates = CertificateKeeper(
+            identity, configuration.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")
+        ) {
             try QUICSecurity(configuration.gossip.security).renew()
         }
         let registry = ServiceRegistry(
@@ -63,8 +64,8 @@ struct AgentDoors: Sendable {
         let shut = ShutDoors()
         let house = House(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity, registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut,
-            problems: { certificates.problems(at: time(nil)) + registry.problems.withLock { $0 } + shut.problems })
+            catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut)
+        node.countAmongTroubles { certificates.symptoms + (registry.problems.withLock { $0 } + shut.problems).map { Symptom(.other, $0) } }
         var doors: [any Door] = []
         do throws(AgentError) {
             for kind in kinds {

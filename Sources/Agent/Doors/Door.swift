@@ -35,8 +35,6 @@ struct House: Sendable {
     let catalogue: ServiceCatalogue
     let certificates: CertificateKeeper
     let shutDoors: ShutDoors
-    /// What an operator should look at besides what the node knows.
-    let problems: @Sendable () -> [String]
 }
 
 /// Doors that could not be opened, and without which the agent runs: a sentence each.

@@ -54,7 +54,6 @@ struct HTTPDoor: Door {
         settings.limits.bodyBytes = api.maximumBodyBytes
         settings.limits.web.bodiesBytes = memory.bodiesBytes
         settings.limits.web.queuedBytes = memory.answerBytes
-        settings.problems = house.problems
         return HTTPServer(settings, backend: house.node, loop: house.loop, logger: house.log.logger(label: "patina.http"))
     }
 

@@ -10,6 +10,9 @@ protocol AgentNode: AgentBackend {
     /// Tells other nodes a new address, if there is one: `external`, or one that this machine has. Returns it; nil when it is the old one.
     func advertise(_ external: Address?) async -> Address?
 
+    /// Has the node tell these among its own troubles.
+    func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom])
+
     /// Waits until the storage breaks; nil when the node was shut down or the task cancelled first.
     func untilFatal() async -> StoreError?
 
@@ -19,6 +22,7 @@ protocol AgentNode: AgentBackend {
 
 extension AgentNode {
     func advertise(_ external: Address?) async -> Address? { nil }
+    func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }
 
 extension NodeRuntime: AgentNode {}

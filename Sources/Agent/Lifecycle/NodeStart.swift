@@ -35,6 +35,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.schema = try schema.files()
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
+    runtime.troubles = configuration.troubles
     runtime.quic.source = configuration.gossip.source
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU

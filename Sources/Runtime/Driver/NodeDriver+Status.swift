@@ -45,23 +45,19 @@ extension NodeDriver {
         NodeSight(
             members: members, isAlone: isAlone, expectsOthers: expectsOthers, addressHolder: running?.node.addressHolder,
             stranger: running?.node.stranger, addressDoubt: keeper?.doubt, waitingVersions: running?.writer.waitingVersions ?? 0,
-            waitingReason: running?.writer.waitingReason, audit: running?.node.auditStatus ?? AuditStatus())
+            waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
+            audit: running?.node.auditStatus ?? AuditStatus())
     }
 
-    /// Nil when the driver does not run.
+    /// Without its problems; nil when the driver does not run.
     func status() -> AgentStatus? {
         let isReady = hasCaughtUp
-        lookAtCertificates()
         guard let watch else { return nil }
         var status = running?.status
         status?.lag99 = watch.lag99(now: .now)
         status?.counters = watch.counters
         if let compression { status?.compression = compression.counters }
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
-        let paused = running?.writer.pauseProblems ?? []
-        let sight = self.sight
-        let down = history?.problems(among: sight.members) ?? []
-        status?.problems = paused + watch.problems(sight) + down
         return status
     }
 }

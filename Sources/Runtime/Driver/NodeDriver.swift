@@ -59,6 +59,7 @@ final class NodeDriver: @unchecked Sendable {
     /// Nil when `running` is.
     var watch: NodeWatch?
     var history: MemberHistory?
+    private(set) var leads: ClockLeads
     /// The node says goodbye, and another is about to take its place: nobody here is to take that for the end.
     var isRenewing = false
     /// Nodes that were here before the present one.
@@ -88,6 +89,7 @@ final class NodeDriver: @unchecked Sendable {
         self.configuration = configuration
         self.loop = loop
         self.logger = logger
+        leads = ClockLeads(configuration.troubles)
     }
 
     // MARK: Life
@@ -328,6 +330,7 @@ final class NodeDriver: @unchecked Sendable {
         let (wallClock, node) = (configuration.store.wallClock, formerNodes)
         switch operation {
         case .apply(let chunks, _):
+            leads.look(at: chunks, wall: wallClock(), now: .now)
             running?.writer.perform(operation) { [self] result in
                 let lags = LagWindow.lags(of: chunks, in: result, wall: wallClock())
                 loop.execute { self.stored(token, result, for: node, lags: lags) }

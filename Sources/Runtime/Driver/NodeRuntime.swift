@@ -22,9 +22,6 @@ public final class NodeRuntime: AgentBackend {
         static let store = Duration.milliseconds(1_000)
     }
 
-    /// Bytes. With less the disk is nearly full.
-    private static let littleRoom: UInt64 = 256 << 20
-
     /// The identity of the database.
     public let actor: ActorID
     /// How often the database was opened, this time included.
@@ -45,6 +42,7 @@ public final class NodeRuntime: AgentBackend {
     /// Nil when nothing is recorded.
     private let recorder: EventRecorder?
     private let watchdog: Watchdog
+    let troubleKeeper: TroubleKeeper
     private let fatal: OneShot<StoreError>
     private let isEnding = Mutex(false)
     private let ended = OneShot<Void>()
@@ -72,6 +70,8 @@ public final class NodeRuntime: AgentBackend {
         self.watchdog = watchdog
         self.fatal = fatal
         self.ownLoop = ownLoop
+        troubleKeeper = TroubleKeeper(configuration, watchdog: watchdog, logger: logger)
+        keepLookingForTroubles()
     }
 
     // MARK: Start
@@ -297,12 +297,8 @@ public final class NodeRuntime: AgentBackend {
 
     /// A snapshot of the node; nil after `shutdown()`.
     public func status() async -> AgentStatus? {
-        guard var status = await ask({ $0.status() }) ?? nil else { return nil }
-        status.problems += watchdog.overdue
-        if case .file(let path) = configuration.location, let free = Files.freeBytes(at: path) {
-            status.freeBytes = free
-            if free < Self.littleRoom { status.problems.append("the disk of \(path) has only \(free >> 20) MiB left") }
-        }
+        guard let seen = await ask({ ($0.status(), $0.lookForTroubles()) }), var status = seen.0, let look = seen.1 else { return nil }
+        (status.problems, status.freeBytes) = troubleKeeper.take(look)
         return status
     }
 

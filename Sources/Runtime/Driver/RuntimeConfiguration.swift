@@ -47,6 +47,7 @@ public struct RuntimeConfiguration: Sendable {
     public var sync = SyncConfiguration()
     public var limits = Limits()
     package var compression = CompressionSettings()
+    package var troubles = TroubleSettings()
     /// How often bootstrap names are resolved, and how often while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)

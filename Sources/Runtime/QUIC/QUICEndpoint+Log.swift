@@ -15,6 +15,8 @@ extension QUICEndpoint {
             warn(of: remote, "refused the \(connection.role == .client ? "server" : "client") at \(remote): \(why)\(hope)")
         case .failed(let code):
             warn(of: remote, "the connection with \(remote) failed: \(libraryError(code))")
+        case .closedByPeer where isGivenUp(patina_ngtcp2_close_reason(connection.handle)):
+            logger.debug("QUIC: \(remote) gave up a connection in its handshake, as when both call at once and one connection is kept")
         case .closedByPeer:
             let words = closeWords(patina_ngtcp2_close_reason(connection.handle))
             if isHandshake, connection.role == .client {
@@ -45,6 +47,11 @@ extension QUICEndpoint {
         guard var line = refusals.line(words, of: "\(host)", now: .now) else { return }
         line["reason"] = nil
         logger.warning("QUIC: \(words)", metadata: line)
+    }
+
+    /// Before a handshake is over QUIC hides why an application closes, behind APPLICATION_ERROR (RFC 9000, 10.2.3). Refusals are alerts.
+    private func isGivenUp(_ error: ngtcp2_ccerr) -> Bool {
+        withUnsafePointer(to: error, patina_ngtcp2_is_of_application) == 0 && error.error_code == 0xC
     }
 
     private func closeWords(_ error: ngtcp2_ccerr) -> String {

@@ -16,6 +16,8 @@ struct NodeSight {
     /// Versions that wait for the schema, and what for.
     var waitingVersions = 0
     var waitingReason: String?
+    /// Values and rows that no table takes as they are.
+    var heldValues = 0
     var audit = AuditStatus()
 
     /// Why nobody answers, as far as this node can know; nil when somebody does, or nobody is expected to.
@@ -42,5 +44,12 @@ struct NodeSight {
         let reason = waitingReason.map { " (\($0))" } ?? ""
         return "\(waitingVersions) transactions of other nodes wait for a table or column that this node does not have\(reason): "
             + "give it the schema files of the others, and run `patina reload`"
+    }
+
+    /// What the tables here show otherwise than it was written; nil when nothing is held.
+    var refusal: String? {
+        guard heldValues > 0 else { return nil }
+        return "\(heldValues) values or rows of other nodes are not taken by the tables here as they are: `patina db waiting` lists them "
+            + "with the reasons; give all nodes the same schema, or write them again so that they fit"
     }
 }

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaLogging
 import PatinaProtocol
 import PatinaStore
@@ -142,16 +143,21 @@ struct NodeWatch {
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
 
-    /// What an operator should look at, a sentence each.
-    func problems(_ sight: NodeSight) -> [String] {
-        var problems = addresses.unreachable(sight.members, own: actor, isAlone: sight.isAlone).map { actor, holder in
+    /// What an operator should look at.
+    func symptoms(_ sight: NodeSight) -> [Symptom] {
+        let unreachable = addresses.unreachable(sight.members, own: actor, isAlone: sight.isAlone).map { actor, holder in
             "the member \(actor) tells the address of \(holder), so nobody reaches it: give each its own gossip.external_addr"
         }
-        problems += families.problems(sight.members) + certificates.problems
+        var symptoms = (unreachable + families.problems(sight.members)).map { Symptom(.cutOff, $0) }
+        symptoms += certificates.problems.map { Symptom(.certificate, $0) }
         let twin = "another process had this node's identity: its machine or database was copied, and the log says more"
-        let others: [String?] = [sight.loneliness, hadTwin ? twin : nil, writes.problem, sight.unfitting, sight.audit.openText]
-        problems += others.compactMap(\.self)
-        return problems + storeProblems + keptFiles.filter(\.isThere).map(\.description)
+        let others: [(kind: Trouble.Kind, subject: String, text: String?)] = [
+            (.cutOff, "alone", sight.loneliness), (.other, "twin", hadTwin ? twin : nil),
+            (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", sight.unfitting),
+            (.unapplied, "held", sight.refusal), (.differingRows, "open", sight.audit.openText),
+        ]
+        symptoms += others.compactMap { each in each.text.map { Symptom(each.kind, $0, about: each.subject) } }
+        return symptoms + (storeProblems + keptFiles.filter(\.isThere).map(\.description)).map { Symptom(.other, $0) }
     }
 }
 

@@ -19,14 +19,15 @@ struct WriteFailures {
     /// True when nobody has tried for long.
     func needsTrial(now: Instant) -> Bool { last.map { now - $0.at >= Self.pause } ?? false }
 
-    private static func advice(_ reason: String) -> String {
-        reason.contains("database is locked") ? " by another program, which has a transaction open: end that, or the program" : ""
-    }
+    /// It is another program that keeps this one from writing, and not the disk.
+    var isLockedOut: Bool { last?.reason.contains("database is locked") == true }
+
+    private var advice: String { isLockedOut ? " by another program, which has a transaction open: end that, or the program" : "" }
 
     /// For an operator; nil when all is well.
     var problem: String? {
         last.map {
-            "the database cannot be written: \($0.reason)\(Self.advice($0.reason)). What is written here is refused, and what others write "
+            "the database cannot be written: \($0.reason)\(advice). What is written here is refused, and what others write "
                 + "is missing"
         }
     }

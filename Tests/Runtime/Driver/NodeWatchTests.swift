@@ -36,9 +36,9 @@ import Testing
     @Test("watch: a copy, and being alone, are problems")
     func problems() {
         var watch = watch()
-        #expect(watch.problems(NodeSight()) == [])
+        #expect(watch.symptoms(NodeSight()) == [])
         watch.hear(.part(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
-        let problems = watch.problems(NodeSight(isAlone: true, expectsOthers: true))
+        let problems = watch.symptoms(NodeSight(isAlone: true, expectsOthers: true)).map(\.text)
         #expect(problems.map { $0.prefix(23) } == ["no other member answers", "another process had thi"])
     }
 }

@@ -1,0 +1,42 @@
+import PatinaProtocol
+
+/// Members whose writes are dated later than they arrive. That proves two clocks to be apart; a late write proves nothing, so of two
+/// hosts it is the one with the earlier time that notices. Belongs to the node's loop.
+struct ClockLeads {
+    /// More are not remembered: so many show whose clock is the wrong one.
+    static let limit = 3
+
+    private let tolerance: Int64
+    private let memory: Duration
+    private var leads: [(actor: ActorID, by: Duration, at: Instant)] = []
+
+    init(_ settings: TroubleSettings) { (tolerance, memory) = (settings.clock.nanoseconds, settings.memory) }
+
+    /// - Parameter wall: nanoseconds since 1970, read after the chunks have arrived.
+    mutating func look(at chunks: [Chunk], wall: Int64, now: @autoclosure () -> Instant) {
+        let latest = HybridTimestamp(unixNanoseconds: wall &+ tolerance)
+        for index in chunks.indices where chunks[index].timestamp > latest {
+            note(chunks[index].id.actor, by: .nanoseconds(chunks[index].timestamp.unixNanoseconds) - .nanoseconds(wall), now: now())
+        }
+    }
+
+    mutating func note(_ actor: ActorID, by lead: Duration, now: Instant) {
+        leads.removeAll { [memory] in now - $0.at >= memory }
+        if let index = leads.firstIndex(where: { $0.actor == actor }) {
+            leads[index] = (actor, lead, now)
+        } else if leads.count < Self.limit {
+            leads.append((actor, lead, now))
+        }
+    }
+
+    func symptom(among members: [Member], now: Instant) -> Symptom? {
+        let present = leads.filter { now - $0.at < memory }
+        guard let least = present.map(\.by).min() else { return nil }
+        let names = present.map { lead in members.first { $0.record.actor == lead.actor }?.attributes.host ?? "\(lead.actor)" }
+        let advice = present.count == 1 ? "set the wrong one of the two clocks" : "set the clock of this host"
+        let text =
+            "clocks are apart: writes of \(names.joined(separator: ", ")) are dated \(Symptom.words(least)) ahead of this host's time; "
+            + "\(advice), and have one service keep it right (`timedatectl`)"
+        return Symptom(.clock, text, about: "apart")
+    }
+}

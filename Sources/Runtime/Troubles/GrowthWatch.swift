@@ -1,0 +1,41 @@
+import PatinaAccess
+import PatinaProtocol
+
+/// Large tables that get more rows without a break.
+struct GrowthWatch {
+    /// By this part a table has to grow within the window; once it is named, by half of it.
+    static let share = 0.1
+
+    /// One for each replicated table.
+    private var tables: [String: (trend: Trend, isGrowing: Bool)] = [:]
+
+    /// - Parameter hasCaughtUp: false: rows come because they were missing, which says nothing of the table.
+    mutating func look(at present: [NodeReading.Table], hasCaughtUp: Bool, _ settings: TroubleSettings, now: Instant) -> [Symptom] {
+        let known = tables
+        tables = [:]
+        guard hasCaughtUp else { return [] }
+        var symptoms: [Symptom] = []
+        for table in present where !settings.growingTables.contains(where: { $0.lowercased() == table.name.lowercased() }) {
+            var (trend, isGrowing) = known[table.name] ?? (Trend(window: settings.tableGrowth), false)
+            if let rows = table.rows {
+                trend.add(rows, now: now)
+                let ((first, last), rates) = (trend.ends, trend.rates ?? [0])
+                if isGrowing {
+                    isGrowing = last >= first * (1 + Self.share / 2) && rates.suffix(2).contains { $0 > 0 } && Double(rows) > first
+                } else {
+                    isGrowing = rows >= settings.tableRows && last >= first * (1 + Self.share) && rates.allSatisfy { $0 > 0 }
+                    // It may have been purged since the last sample.
+                    isGrowing = isGrowing && Double(rows) >= last
+                }
+            }
+            tables[table.name] = (trend, isGrowing)
+            guard isGrowing else { continue }
+            let text =
+                "the table \(table.name) has grown for \(Symptom.words(settings.tableGrowth)) without a break, from "
+                + "\(UInt64(trend.ends.first)) to \(UInt64(trend.ends.last)) rows: find its writer and delete what nobody needs, or name "
+                + "it in troubles.growing_tables"
+            symptoms.append(Symptom(.growingTable, text, about: table.name))
+        }
+        return Symptom.limited(symptoms, more: "more tables grow")
+    }
+}

@@ -1,0 +1,90 @@
+import PatinaAccess
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import PatinaStore
+import Synchronization
+
+/// Holds the `TroubleWatch` of a runtime for any thread, and adds to a look what the node's loop does not know.
+final class TroubleKeeper: Sendable {
+    let watch: Mutex<TroubleWatch>
+    /// What the doors have to say.
+    let others = Mutex<@Sendable () -> [Symptom]>({ [] })
+    private let watchdog: Watchdog
+    private let path: String?
+
+    init(_ configuration: RuntimeConfiguration, watchdog: Watchdog, logger: Logger) {
+        watch = Mutex(TroubleWatch(configuration.troubles, now: .now, logger: logger))
+        self.watchdog = watchdog
+        path = if case .file(let path) = configuration.location { path } else { nil }
+    }
+
+    @discardableResult
+    func take(_ look: TroubleWatch.Look) -> (problems: [String], freeBytes: UInt64?) {
+        var look = look
+        // Its seconds change, and nothing else.
+        look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
+        look.symptoms += others.withLock { $0 }()
+        if let path, let free = Files.freeBytes(at: path) { look.disk = (path, free) }
+        return (watch.withLock { [look] in $0.take(look) }, look.disk?.free)
+    }
+}
+
+extension NodeRuntime: TroubleSource {
+    package func troubles() async -> [Trouble] {
+        await lookForTroubles() ? troubleKeeper.watch.withLock { $0.troubles } : []
+    }
+
+    /// From now on these count among the troubles of this host. `symptoms` is called often, on any thread, and must not block.
+    package func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) { troubleKeeper.others.withLock { $0 = symptoms } }
+
+    /// The log is to hear of a trouble also when nobody asks. Ends with the node.
+    func keepLookingForTroubles() {
+        let settings = driver.configuration.troubles
+        Task { [weak self] in
+            repeat { try? await Task.sleep(for: settings.period) } while await self?.lookForTroubles() == true
+        }
+        // By itself: a reading that takes long must not look like a process that stood still.
+        Task { [weak self] in
+            repeat { try? await Task.sleep(for: settings.readingPeriod) } while await self?.readForTroubles() == true
+        }
+    }
+
+    /// False after the end.
+    private func lookForTroubles() async -> Bool {
+        guard let look = await ask({ $0.lookForTroubles() }) ?? nil else { return false }
+        troubleKeeper.take(look)
+        return true
+    }
+
+    /// False after the end.
+    private func readForTroubles() async -> Bool {
+        guard let reading = await (self as any AgentBackend as? any ReadingSource)?.reading() else { return false }
+        troubleKeeper.watch.withLock { $0.take(reading, now: .now) }
+        return true
+    }
+}
+
+extension NodeDriver {
+    /// Nil when the driver does not run.
+    func lookForTroubles() -> TroubleWatch.Look? {
+        lookAtCertificates()
+        guard let watch else { return nil }
+        let (sight, now, wallClock) = (self.sight, Instant.now, configuration.store.wallClock)
+        var look = TroubleWatch.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
+        // These begin with "the table NAME".
+        look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
+            Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
+        }
+        look.symptoms += watch.symptoms(sight)
+        look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
+            guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }
+            return Symptom(.cutOff, "\(text); start its agent, or look at the network between the two")
+        }
+        if let apart = leads.symptom(among: sight.members, now: now) { look.symptoms.append(apart) }
+        look.hasCaughtUp = watch.company == .caughtUp
+        look.mended = sight.audit.repaired
+        look.hasLeft = left.current != nil
+        return look
+    }
+}

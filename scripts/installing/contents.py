@@ -37,6 +37,14 @@ def manual(dist: pathlib.Path, work: pathlib.Path) -> None:
     check(["sim", "run"] in commands, f"the commands were not found: {commands}")
 
 
+def monitoring(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """the Debian package and an archive have the alert rules, the dashboard and the page that the alerts link to"""
+    run(["dpkg-deb", "--extract", min(dist.glob("patina_*.deb")), work])
+    run(["tar", "-xzf", dist / "patina-monitoring.tar.gz", "-C", work])
+    for folder in (work / "usr/share/patina/monitoring", work / "monitoring"):
+        check_equal(sorted(file.name for file in folder.iterdir()), ["alerts.yml", "dashboard.json", "troubles.md"], f"files of {folder}")
+
+
 def clients(dist: pathlib.Path, work: pathlib.Path) -> None:
     """pip installs the wheel, and the archive for npm has all that its module imports"""
     run([sys.executable, "-m", "venv", work / "python"], timeout=300)

@@ -79,7 +79,7 @@ def main() -> int:
     def of_dist(*stories: Callable[[pathlib.Path, pathlib.Path], None]) -> list[tuple[str, str | None, Story]]:
         return [(story.__name__, story.__doc__, functools.partial(story, dist)) for story in stories if is_wanted(story.__name__)]
 
-    outside = of_dist(contents.lintian, contents.manual, contents.clients)
+    outside = of_dist(contents.lintian, contents.manual, contents.monitoring, contents.clients)
     if arguments.again and is_wanted("same_bytes"):
         outside.append(("same_bytes", contents.same_bytes.__doc__, lambda _: contents.same_bytes(dist, arguments.again)))
     try:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import files
 import linking
 import manual
+import monitoring
 import notices
 from files import File, Folder, Link, Tree
 from system import ROOT, architecture, debian_release, output, source_of
@@ -65,6 +66,7 @@ def _program(edition: Edition, executable: pathlib.Path) -> Tree:
         "usr/lib/systemd/system/patina.service": File((PACKAGING / "systemd/patina.service").read_bytes()),
         "usr/share/doc/patina/changelog.gz": File(files.compressed((ROOT / "CHANGELOG.md").read_bytes())),
         "usr/share/doc/patina/examples/config.toml": File(output(executable, "config", "sample", environment={}).encode()),
+        **monitoring.tree("usr/share/patina/monitoring"),
     }
     for shell, path in COMPLETIONS.items():
         tree[path.format("patina")] = File(output(executable, "--generate-completion-script", shell).encode())

@@ -23,6 +23,7 @@ import files
 import gnutls
 import image
 import linking
+import monitoring
 import notices
 from system import ROOT, PackagingError, architecture, debian_release, output
 
@@ -49,6 +50,9 @@ class Maker:
         archive.write_bytes(files.compressed(files.tar({"corrosion": files.File(self._static.read_bytes(), 0o755)}, self.time), level=6))
         (self.destination / f"{archive.name}.sha256").write_text(checksum_line(archive))
         (self.destination / f"{name}.licenses.txt").write_text(notices.of_static_executable(self._gnutls.source))
+        # Beside it, because installers unpack the other one into folders of programs.
+        rules = files.tar(files.with_folders(monitoring.tree("monitoring")), self.time)
+        (self.destination / "patina-monitoring.tar.gz").write_bytes(files.compressed(rules))
 
     def image(self) -> None:
         self._forget("patina-*.oci.tar")

@@ -18,11 +18,14 @@ final class APIHandler: WebHandler {
     private let lanes: [ConcurrencyLimit]
     private let turns = Turns()
     let memory: StatementMemory
+    /// What `/v1/cluster` answers; nil: it and its page are switched off.
+    let overview: SharedAnswer?
 
     init(
         backend: any AgentBackend, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
-        problems: @escaping @Sendable () -> [String] = { [] }
+        problems: @escaping @Sendable () -> [String] = { [] }, overview: SharedAnswer? = nil
     ) {
+        self.overview = overview
         self.problems = problems
         self.backend = backend
         self.authorization = authorization
@@ -36,7 +39,7 @@ final class APIHandler: WebHandler {
 
     func accept(_ head: RequestHead) -> Acceptance {
         let route = Route.of(head)
-        if let answer = crossOrigin.preflight(head, route) ?? Self.page(head, route) { return .refuse(answer) }
+        if let answer = crossOrigin.preflight(head, route) ?? clusterPage(head, route) ?? Self.page(head, route) { return .refuse(answer) }
         let judgement = judge(head, route)
         guard case .refuse(var refusal) = judgement else { return judgement }
         refusal.head.fields += crossOrigin.fields(for: head)

@@ -24,6 +24,8 @@ public final class HTTPServer: Sendable {
         public var writingOrigins: [String] = []
         /// What `GET /v1/status` tells besides what the node knows, a sentence each; called at each request.
         public var problems: @Sendable () -> [String] = { [] }
+        /// Makes the JSON of `GET /v1/cluster`, or nil once the node is shut down. Without it that route and its page are switched off.
+        package var overview: (@Sendable () async -> [UInt8]?)?
 
         public init() {}
     }
@@ -49,7 +51,7 @@ public final class HTTPServer: Sendable {
             limits: configuration.limits,
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),
-            problems: configuration.problems)
+            problems: configuration.problems, overview: configuration.overview.map { SharedAnswer($0) })
     }
 
     /// Makes a server for another socket of the same agent: what the clients of both may take and do at a time is bounded together.

@@ -43,6 +43,7 @@ enum OpenAPI {
         case counts = "Counts"
         case health = "Health"
         case ready = "Ready"
+        case cluster = "Cluster"
         case refused = "Refused"
         case failed = "Failed"
         case later = "Later"
@@ -112,6 +113,8 @@ enum OpenAPI {
               "Health": { "description": "Numbers about the node", "content": { "application/json": { "schema": { "type": "object" } } } },
               "Ready": { "description": "True or false", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["ready"], "properties": { "ready": { "type": "boolean" } } } } } },
+              "Cluster": { "description": "The cluster as this node sees it", "content": { "application/json": {
+                "schema": { "type": "object", "required": ["time", "self", "health", "attention", "hosts"] } } } },
               "Refused": { "description": "The request cannot be carried out as it is; the body says why" },
               "Failed": { "description": "A parameter does not fit, or the storage failed; the body says why" },
               "Later": { "description": "Too much at once, or not now: another try may work" }

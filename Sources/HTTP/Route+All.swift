@@ -3,11 +3,12 @@ import PatinaWeb
 /// Every route of the API. See `Route`.
 extension Route {
     /// They are looked for in this order, so the busy ones come first; those of one lane stand together.
-    static let all = [transactions, queries, subscriptions, subscription, updates, changes, tableStats, health, ready, status]
+    static let all = [transactions, queries, subscriptions, subscription, updates, changes, tableStats, health, ready, status, cluster]
 
     static let pages = [
         Route("/", .harmless, lane: .status, page: Response(status: 200, contentType: "text/html; charset=utf-8", body: StartPage.html)),
         Route("/v1/openapi.json", .harmless, lane: .status, page: .json(200, OpenAPI.document(of: all))),
+        clusterPage,
     ]
 
     private static let transactions = Route(

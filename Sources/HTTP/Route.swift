@@ -12,11 +12,11 @@ final class Route: Sendable {
 
     /// Routes of one lane share a number of requests that are worked on at once.
     enum Lane: Int, CaseIterable {
-        case transactions, queries, subscriptions, feeds, counts, status
+        case transactions, queries, subscriptions, feeds, counts, status, cluster
 
         func width(_ limits: HTTPLimits) -> Int {
             switch self {
-            case .transactions, .queries, .subscriptions, .feeds: limits.dataRequests
+            case .transactions, .queries, .subscriptions, .feeds, .cluster: limits.dataRequests
             case .counts, .status: limits.statusRequests
             }
         }

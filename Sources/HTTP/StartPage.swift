@@ -19,6 +19,7 @@ enum StartPage {
         #note { margin-left: 1rem; }
         </style>
         <h1>Patina</h1>
+        <p><a href="cluster">The cluster at a glance</a>: hosts, lag, tables and problems.</p>
         <form id="ask">
         <label>A query <textarea id="sql" rows="3" spellcheck="false">SELECT * FROM __patina_members</textarea></label>
         <label id="secret" hidden>Token (api.authorization) <input id="token" type="password" autocomplete="off"></label>

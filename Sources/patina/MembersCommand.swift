@@ -7,8 +7,9 @@ struct ClusterMembers: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Prints the members that the agent knows.",
         discussion: """
-            A terminal, --json and --csv get all hosts, those that are down or have left included, with name, state and since when; a * \
-            marks this one. Anything else gets a JSON object for each member that is there.
+            A terminal, --json and --csv get all hosts, those that are down or have left included: name, state and since when, address, \
+            region, round trip, for how long each has lacked what others have, the room on its disk, its build and its problems. A * marks \
+            this one; what a terminal has no room for stands below its host. Anything else gets a JSON object for each member that is there.
 
             Asks the agent on its admin socket, so it must run on this host.
             """)
@@ -19,34 +20,15 @@ struct ClusterMembers: ParsableCommand {
     func run() async throws {
         if format.form != nil {
             let answer = try await AdminAnswer(to: .allMembers, global, dialect: .patina)
-            if answer.refusal == nil { return try answer.print(format) { format.csv ? Listing(records: $0) : Self.table(of: $0) } }
+            if answer.refusal == nil, format.isChosen { return try answer.print(format) { Listing(records: $0) } }
+            if answer.refusal == nil {
+                let table = HostTable(answer.documents, now: systemWallClock() / 1_000_000, width: Terminal.columns)
+                for line in table.lines(isComplete: true) { Output.line(line) }
+                return
+            }
             Output.error("warning: this agent names only the members that are there; it is of an earlier build")
         }
         try await AdminAnswer(to: .members, global, dialect: format.dialect).print(format) { Listing(records: $0) }
-    }
-
-    /// Narrow enough for 80 columns: the beginning of an actor tells it from the others.
-    private static func table(of members: [JSONValue]) -> Listing {
-        let now = systemWallClock() / 1_000_000
-        let rows = members.map { member -> [JSONValue] in
-            let name = (member["name"]?.string ?? "") + (member["self"] == .boolean(true) ? " *" : "")
-            return [
-                .string(name), member["state"] ?? .null,
-                member["since"]?.integer.map { .string(age(seconds: (now - $0) / 1_000)) } ?? .null,
-                member["address"] ?? .null, member["region"] ?? .null,
-                member["rtt_ms"]?.number.map { .real(($0 * 10).rounded() / 10) } ?? .null,
-                .string(String(member["id"]?.string?.prefix(8) ?? "")),
-            ]
-        }
-        let order = { (row: [JSONValue]) in (row[0].cellText, row[3].cellText, row[6].cellText) }
-        return Listing(
-            columns: ["host", "state", "since", "address", "region", "RTT ms", "actor"], rows: rows.sorted { order($0) < order($1) })
-    }
-
-    private static func age(seconds: Int64) -> String {
-        let units: [(seconds: Int64, name: String)] = [(86_400, "d"), (3_600, "h"), (60, "min")]
-        let unit = units.first { seconds >= 2 * $0.seconds } ?? (1, "s")
-        return "\(max(0, seconds) / unit.seconds) \(unit.name) ago"
     }
 }
 

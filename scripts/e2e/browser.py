@@ -1,10 +1,13 @@
 """Headless Chromium that shows a page for as long as a test needs it, spoken to over its debugging pipe."""
 
+import base64
 import json
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
+from typing import Any
 
 from harness import check
 
@@ -58,6 +61,21 @@ class Page:
     def text(self):
         """The page as it is now, as HTML."""
         return self.call("Runtime.evaluate", expression="document.documentElement?.outerHTML ?? ''")["result"]["value"]
+
+    def value(self, expression: str) -> Any:
+        """What an expression of JavaScript comes to in the page."""
+        answer = self.call("Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True)
+        check("exceptionDetails" not in answer, f"{expression}: {answer}")
+        return answer["result"].get("value")
+
+    def resize(self, width: int, height: int, scheme: str = "light") -> None:
+        """As on a screen of this size, light or dark."""
+        self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+        self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+
+    def photograph(self, path: pathlib.Path) -> None:
+        """Saves the whole page as a PNG."""
+        path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot", captureBeyondViewport=True)["data"]))
 
     def close(self):
         os.killpg(self.process.pid, signal.SIGKILL)

@@ -18,6 +18,7 @@ COMMANDS = [
     ["tls", "server"], ["tls", "server", "generate"], ["tls", "client"], ["tls", "client", "generate"], ["sim"], ["sim", "run"], ["dev"],
     ["dev", "cluster"], ["dev", "demo"], ["table"], ["table", "pause"], ["table", "resume"], ["table", "list"],
     ["init"], ["init", "cluster"], ["init", "invite"], ["init", "join"], ["init", "renew"],
+    ["status"],
 ]
 
 

@@ -69,7 +69,7 @@ def test_members(workspace: Workspace) -> None:
     second.terminate()
     wait_until(lambda: len(first.members()) == 1, 20, "one member is there")
     table = shown(first.patina, "-c", first.configuration, "cluster", "members")
-    rows = rf"ash \* +alive .*\nbirch +left +\d+ s ago +127.0.0.1:{second.gossip_port} .*\n"
+    rows = rf"ash \* +alive .*\n(  .*\n)*birch +left +\d+ s +127.0.0.1:{second.gossip_port}.*\n(  .*\n)*"
     check(re.fullmatch(rf"host +state +since +address .*\n─.*\n{rows}", table), table)
     found = [json.loads(line) for line in first.cli("cluster", "members", "--json").stdout.splitlines()]
     check_equal({member["name"]: member["state"] for member in found}, {"ash": "alive", "birch": "left"}, "JSON")

@@ -273,6 +273,19 @@ def test_page(workspace):
     page = Page(workspace, f"http://127.0.0.1:{agent.consul_port}/ui/#web")
     try:
         wait_until(lambda: ">10.0.0.3:8001<" in page.text(), 60, "the page has the instances")
+
+        def tally():
+            entries = json.loads(recorded.ask(agent.consul_port, {"path": "/v1/health/service/web"}, {})[2])
+            healthy = sum(all(each["Status"] == "passing" for each in entry["Checks"]) for entry in entries)
+            return f"web{healthy} of {len(entries)} healthy"
+
+        def is_shown():
+            return page.value("document.querySelector('nav [aria-current]')?.textContent") == tally()
+
+        before = tally()
+        wait_until(is_shown, 60, f"the page says {before}")
+        agent.cli("service", "register", "web")
+        wait_until(lambda: tally() != before and is_shown(), 60, "the page counts an instance without checks that came later")
     finally:
         page.close()
 

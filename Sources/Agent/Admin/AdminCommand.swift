@@ -13,8 +13,10 @@ public enum AdminCommand: Hashable, Sendable {
     /// Every member that the node remembers, itself and those that are gone included, one document each: `id`, `name` and `region` (null
     /// where unknown), `address`, `state` (`alive`, `suspect`, `down`, `left`), `since` (milliseconds since 1970: when this node saw it
     /// come into that state; null where unknown), `rtt_ms` (null before it is measured) and `self`. One that the last run knew and this
-    /// one has not heard of is `down`, without name and time.
+    /// one has not heard of is `down`, without name and time. Behind these stands what it says of itself: see `OverviewHost`.
     case allMembers
+    /// One document: `ClusterOverview`.
+    case overview
     /// Belong to this cluster from now on, also after a restart.
     case setClusterID(UInt16)
     case rejoin
@@ -88,6 +90,7 @@ public enum AdminCommand: Hashable, Sendable {
         case ("Cluster.Members", .null): self = .members
         case ("Cluster.MembershipStates", .null): self = .membershipStates
         case ("Cluster.AllMembers", .null): self = .allMembers
+        case ("Cluster.Overview", .null): self = .overview
         case ("Cluster.SetId", let number):
             guard let cluster = number.integer.flatMap(UInt16.init(exactly:)) else {
                 throw Malformed(description: "Cluster SetId needs a number from 0 to 65535, as in {\"Cluster\":{\"SetId\":3}}")
@@ -148,6 +151,7 @@ public enum AdminCommand: Hashable, Sendable {
             case .ping: .string("Ping")
             case .speak(let dialect): .members(("Dialect", .string(dialect.rawValue)))
             case .allMembers: .members(("Cluster", .string("AllMembers")))
+            case .overview: .members(("Cluster", .string("Overview")))
             case .setClusterID(let cluster): order("Cluster", "SetId", .integer(Int64(cluster)))
             case .reconcileGaps: .members(("Sync", .string("ReconcileGaps")))
             case .processBufferedChanges(let actor, let version, let size):

@@ -48,24 +48,12 @@ extension AdminService {
     }
 
     /// See `AdminCommand.allMembers`.
-    func allMembers() async -> [AdminResponse] {
-        await reports().filter { $0.standing == .remembered || $0.standing == .unheard }.map { report in
-            let member = report.member
-            let state =
-                switch member.state {
-                case .alive: "alive"
-                case .suspect: "suspect"
-                case .down: "down"
-                case .left: "left"
-                }
-            return .json(
-                .members(
-                    ("id", .string(member.record.actor.description)), ("name", member.attributes.host.map(JSONValue.string) ?? .null),
-                    ("region", member.attributes.region.map(JSONValue.string) ?? .null), ("address", .string("\(member.record.address)")),
-                    ("state", .string(state)), ("since", report.since.map(JSONValue.integer) ?? .null),
-                    ("rtt_ms", member.roundTrip.map(JSONValue.milliseconds) ?? .null),
-                    ("self", .boolean(member.record.actor == backend.actor))))
-        } + [.success]
+    func allMembers() async -> [AdminResponse] { await Overseer(backend: backend).hosts().map { .json($0.json) } + [.success] }
+
+    /// Other members are not asked how long writes take to get to them: monitors send this all the time.
+    func overview() async -> [AdminResponse] {
+        let overseer = Overseer(backend: backend, certificates: { [certificates] in certificates?.inUse ?? [] })
+        return await overseer.overview(withLags: false).map { [.json($0.json), .success] } ?? [.shuttingDown]
     }
 
     private func reports() async -> [MemberReport] {

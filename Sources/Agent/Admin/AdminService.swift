@@ -42,6 +42,7 @@ struct AdminService: Sendable {
         case .members: return await members(in: dialect)
         case .membershipStates: return await membershipStates(in: dialect)
         case .allMembers: return await allMembers()
+        case .overview: return await overview()
         case .setClusterID(let cluster): return await setCluster(cluster, in: dialect)
         case .rejoin:
             let notes = await configuration?.apply() ?? []
@@ -198,7 +199,7 @@ extension AdminCommand {
         case .checkBookkeeping: [.info("checking in-memory and DB bookie consistency...")]
         case .reloadDictionaries: [.info("reloading zstd compression dictionaries from configured dict_dir...")]
         case .ping, .speak, .allMembers, .rejoin, .reconnect, .audit, .reconcileGaps, .processBufferedChanges, .actorVersion,
-            .subscriptions,
+            .overview, .subscriptions,
             .subscription, .treeStatistics, .snapshot, .service, .table, .setLogFilter, .resetLogFilter:
             []
         }

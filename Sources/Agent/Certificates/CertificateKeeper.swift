@@ -112,6 +112,11 @@ final class CertificateKeeper: Sendable {
 
     func stop() { state.withLockSignalling { $0.isStopping = true } }
 
+    /// All, whenever they end.
+    var inUse: [ClusterOverview.Certificate] {
+        ending(at: .max / 2).map { ClusterOverview.Certificate(key: $0.0.key, path: $0.0.path, end: Int64($0.end)) }
+    }
+
     func look(at now: time_t) {
         _ = reload(isAsked: false)
         warn(at: now)

@@ -95,6 +95,8 @@ public struct AgentConfiguration: Sendable {
         public var writingOrigins: [String]?
         /// Names by which a proxy calls the agent over loopback; `*`: all.
         public var allowedHosts: [String] = []
+        /// `/cluster` and `/v1/cluster` are answered.
+        public var hasClusterPage = false
 
         public init(bind: [Address]) { self.bind = bind }
     }

@@ -146,6 +146,9 @@ public enum Settings {
                 + "to all ([http-api.md](http-api.md#pages-in-browsers))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedHosts = try reader.hosts(key) ?? [] },
         Setting(
+            "api.cluster_page", ours: true, "false", "serve the [page of the cluster](status.md#the-page) at `/cluster`, and `/v1/cluster`"
+        ) { (reader, key, new) throws(ConfigurationError) in new.api.hasClusterPage = try reader.boolean(key) ?? false },
+        Setting(
             "api.max_body_bytes", ours: true, "67108864",
             "bytes of one request body, 1024 to 17179869184; more is answered with 413, and unless this is raised also what is more than a "
                 + "quarter of `perf.memory_mb`"

@@ -63,7 +63,8 @@ struct AgentDoors: Sendable {
         }
         let shut = ShutDoors()
         let house = House(
-            node: node, configuration: configuration, log: log, loop: loop, identity: identity, registry: registry,
+            node: node, configuration: configuration, log: log, loop: loop, identity: identity,
+            overseer: Overseer(backend: node, certificates: { certificates.inUse }), registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut)
         node.countAmongTroubles { certificates.symptoms + (registry.problems.withLock { $0 } + shut.problems).map { Symptom(.other, $0) } }
         var doors: [any Door] = []

@@ -30,6 +30,8 @@ struct House: Sendable {
     let loop: EventLoop
     /// What clients are shown over TLS; nil: they speak plainly.
     let identity: ServerIdentity?
+    /// Makes the view of the cluster.
+    let overseer: Overseer
     /// The services of this host, and those of all.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue

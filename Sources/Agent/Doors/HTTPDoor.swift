@@ -51,6 +51,9 @@ struct HTTPDoor: Door {
         settings.writingOrigins = api.writingOrigins ?? []
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = house.configuration.gossip.ownNames
+        if api.hasClusterPage {
+            settings.overview = { [overseer = house.overseer] in await overseer.overview(withLags: true)?.json.json() }
+        }
         settings.limits.bodyBytes = api.maximumBodyBytes
         settings.limits.web.bodiesBytes = memory.bodiesBytes
         settings.limits.web.queuedBytes = memory.answerBytes

@@ -115,7 +115,8 @@ struct ConsulHandler: WebHandler {
 
     /// Whatever may take long is done elsewhere: others are served here.
     private func respond(_ call: ConsulCall, _ exchange: Exchange, isKnown: Bool) {
-        let index = reader.catalogue.index(of: call.topic)
+        // Tallies change with instances and with checks, which no topic has together.
+        let index = call.route == .tallies ? reader.catalogue.version + 1 : reader.catalogue.index(of: call.topic)
         if case .key = call.route {
             // Programs that have a default for a key go on with it, and see to their services.
             return exchange.respond(Self.text(Refusal(404, ConsulAbsence.reason(call.path) ?? ""), fields: Self.stateFields(index: index)))

@@ -1,6 +1,7 @@
 import PatinaWeb
 
-/// What a browser sees at `/ui/`: the services, and the instances of one of them as they change. It asks for everything like any client.
+/// What a browser sees at `/ui/`: the services with how many of each are healthy, and the instances of one of them as they change. It
+/// asks for everything like any client.
 enum ConsulPage {
     private static let path = "/ui/"
 
@@ -25,11 +26,12 @@ enum ConsulPage {
         <style>
         :root { color-scheme: light dark; font: 16px/1.5 system-ui, sans-serif; }
         body { max-width: 72rem; margin: 2rem auto; padding: 0 1rem; }
-        body { display: grid; grid-template-columns: minmax(12rem, 1fr) 3fr; gap: 2rem; }
+        body { display: grid; grid-template-columns: minmax(16rem, 1fr) 3fr; gap: 2rem; }
         h1, input { grid-column: 1 / -1; margin: 0; }
         input { font: inherit; padding: .4rem; max-width: 20rem; }
         nav { max-height: 75vh; overflow-y: auto; }
-        nav a { display: block; padding: .15rem .3rem; text-decoration: none; }
+        nav a { display: flex; justify-content: space-between; gap: 1rem; padding: .15rem .3rem; text-decoration: none; }
+        nav span { white-space: nowrap; font-variant-numeric: tabular-nums; }
         nav a[aria-current] { background: #8883; }
         table { border-collapse: collapse; width: 100%; }
         th, td { text-align: left; vertical-align: top; padding: .25rem .75rem .25rem 0; border-bottom: 1px solid #8884; }
@@ -44,7 +46,7 @@ enum ConsulPage {
         const token = new URLSearchParams(location.search).get("token");
         const ask = async (path, index) => {
           const headers = token ? { "x-consul-token": token } : {};
-          const answer = await fetch(`/v1/${path}?index=${index}&wait=60s`, { headers });
+          const answer = await fetch(`/v1/${path}${index === undefined ? "" : `?index=${index}&wait=60s`}`, { headers });
           if (!answer.ok) throw new Error(await answer.text());
           return [await answer.json(), answer.headers.get("x-consul-index")];
         };
@@ -55,11 +57,16 @@ enum ConsulPage {
 
         const list = () => {
           const wanted = element("search").value.toLowerCase(), chosen = decodeURIComponent(location.hash.slice(1));
+          const focused = document.activeElement.hash;
           element("names").replaceChildren(...Object.keys(services).filter((name) => name.toLowerCase().includes(wanted)).map((name) => {
             const link = Object.assign(document.createElement("a"), { textContent: name, href: `#${encodeURIComponent(name)}` });
             if (name === chosen) link.ariaCurrent = "true";
+            const { passing } = services[name], all = Object.values(services[name]).reduce((sum, count) => sum + count);
+            const health = passing === all ? "passing" : passing + services[name].warning ? "warning" : "critical";
+            link.append(cell(`${passing} of ${all} healthy`, "span", health));
             return link;
           }));
+          [...element("names").children].find((link) => link.hash === focused)?.focus({ preventScroll: true });
         };
         const show = (instances) => element("instances").replaceChildren(
           row(...["Host", "Address", "Tags", "Health"].map((text) => cell(text, "th"))),
@@ -84,8 +91,10 @@ enum ConsulPage {
         element("search").addEventListener("input", list);
         addEventListener("hashchange", follow);
         follow();
-        for (let index = 0; ;) {
-          try { [services, index] = await ask("catalog/services", index); list(); } catch { await pause(); }
+        for (; ; await pause()) {
+          if (document.hidden) continue;
+          const [now] = await ask("patina/services").catch(() => [services]);
+          if (JSON.stringify(now) !== JSON.stringify(services)) { services = now; list(); }
         }
         </script>
         </html>

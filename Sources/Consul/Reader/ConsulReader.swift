@@ -25,7 +25,7 @@ struct ConsulReader: Sendable {
         case .service(let name): .instances(name.lowercased())
         case .node(let name), .nodeServices(let name): .node(catalogue.node(name)?.name ?? name)
         case .health(let name): .health(name.lowercased())
-        case .checks, .nodeChecks, .state: .checks
+        case .checks, .nodeChecks, .state, .tallies: .checks
         case .events, .others, .key: .nothing
         case .datacenters, .leader, .peers, .members, .agent, .agentServices, .agentChecks, .agentService,
             .serviceHealth, .serviceHealthByName:
@@ -104,6 +104,7 @@ struct ConsulReader: Sendable {
             return try checks(catalogue.checks().filter { $0.serviceName.lowercased() == name.lowercased() })
         case .nodeChecks(let name): return try checks(catalogue.checks(on: name))
         case .state(let state): return try checks(catalogue.checks().filter { state == "any" || $0.status == state })
+        case .tallies: return .object(catalogue.services().map { .init($0.name, tally(of: $0.name)) })
         case .mesh, .events, .others: return .array([])
         case .leader: return .string(catalogue.node(host)?.member.map { "\($0.address)" } ?? "")
         case .peers: return .array(catalogue.nodes().compactMap(\.member).filter(\.isPresent).map { .string("\($0.address)") })
@@ -120,6 +121,12 @@ struct ConsulReader: Sendable {
             return .object(try passed(own.map(ownDocuments.ownCheck)).map { .init($0["CheckID"]?.string ?? "", $0) })
         case .agentService, .serviceHealth, .serviceHealthByName, .key: preconditionFailure("answered elsewhere")
         }
+    }
+
+    private func tally(of service: String) -> JSONValue {
+        let instances = catalogue.service(service)?.instances ?? []
+        return .object(
+            ServiceHealth.allCases.map { health in .init(health.rawValue, .integer(Int64(instances.count { $0.health == health }))) })
     }
 
     private func instances(

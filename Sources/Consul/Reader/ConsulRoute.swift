@@ -12,6 +12,8 @@ enum ConsulRoute: Hashable, Sendable {
     case checks(String)
     case nodeChecks(String)
     case state(String)
+    /// Not Consul's: how many instances of each service are in which health, for the page.
+    case tallies
     // Lists of what is not here
     case mesh, events, others
     /// A key, or those below it, of which there are none.
@@ -36,6 +38,7 @@ enum ConsulRoute: Hashable, Sendable {
         "catalog/datacenters": .datacenters, "catalog/services": .services, "catalog/nodes": .nodes, "status/leader": .leader,
         "status/peers": .peers, "agent/members": .members, "agent/self": .agent, "agent/services": .agentServices,
         "agent/checks": .agentChecks, "event/list": .events, "session/list": .others, "coordinate/nodes": .others,
+        "patina/services": .tallies,
     ]
 
     enum Match: Hashable, Sendable {

@@ -1,0 +1,96 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+
+/// The cluster as one node sees it at one moment: what `GET /v1/cluster`, its page and `patina status` show. `docs/status.md` has its
+/// fields.
+struct ClusterOverview: Sendable {
+    enum Limits {
+        /// The largest tables, and the dearest subscriptions, that are named; all are counted.
+        static let tables = 500
+        static let subscriptions = 100
+        /// Characters of a subscription's query, and of a row's key.
+        static let text = 1_000
+    }
+
+    struct Certificate: Hashable, Sendable {
+        /// Of the configuration.
+        let key: String
+        let path: String
+        /// Seconds since 1970.
+        let end: Int64
+    }
+
+    /// Milliseconds since 1970.
+    let time: Int64
+    let status: AgentStatus
+    var reports: [HostReport] = []
+    /// Those of this host.
+    var troubles: [Trouble] = []
+    /// Nil where the node does not tell, or not in time.
+    var reading: NodeReading?
+    var unapplied: [JSONValue]?
+    var certificates: [Certificate] = []
+    /// When the last comparison of rows came to its end, in milliseconds since 1970.
+    var lastAudit: Int64?
+
+    var json: JSONValue {
+        let hosts = OverviewHost.all(reports, ownTroubles: troubles)
+        return .members(
+            ("time", .integer(time)), ("self", .string(status.actor.description)),
+            ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
+            ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
+            ("problems", .array(troubles.map(JSONValue.trouble))), ("database", reading.map(database) ?? .null), ("unapplied", waiting),
+            ("audit", audit), ("certificates", .array(certificates.map(Self.describe))))
+    }
+
+    private func database(_ reading: NodeReading) -> JSONValue {
+        let tables = reading.tables.sorted { ($1.bytes ?? 0, $0.name) < ($0.bytes ?? 0, $1.name) }.prefix(Limits.tables)
+        return .members(
+            ("bytes", .unsigned(reading.databaseBytes)), ("log_bytes", .unsigned(reading.logBytes)),
+            ("table_count", .integer(Int64(reading.tables.count))), ("tables", .array(tables.map(Self.describe))),
+            ("subscription_count", .integer(Int64(reading.subscriptions.count))),
+            ("subscriptions", .array(reading.subscriptions.prefix(Limits.subscriptions).map(Self.describe))))
+    }
+
+    private var waiting: JSONValue {
+        .members(
+            ("waiting_versions", .integer(Int64(status.waitingVersions))), ("refused", .integer(Int64(status.heldValues))),
+            ("groups", unapplied.map(JSONValue.array) ?? .null))
+    }
+
+    private var audit: JSONValue {
+        let audit = status.audit
+        let open = audit.unresolved.map { finding in
+            JSONValue.members(
+                ("table", .string(finding.table)), ("key", Self.short(finding.keyText)), ("cause", .string(finding.cause.rawValue)))
+        }
+        return .members(
+            ("rows", .unsigned(audit.rows)), ("passes", .unsigned(audit.passes)), ("last_pass", .maybe(lastAudit)),
+            ("mended", .unsigned(audit.repaired)), ("not_mended", .unsigned(audit.refused)),
+            ("mended_elsewhere", .unsigned(audit.elsewhere)), ("left", .unsigned(audit.left)), ("open", .array(open)))
+    }
+
+    private static func describe(_ table: NodeReading.Table) -> JSONValue {
+        .members(
+            ("name", .string(table.name)), ("rows", .maybe(table.rows)), ("bytes", .maybe(table.bytes)),
+            ("changes", .unsigned(table.changes)), ("changes_per_second", .real(table.changesPerSecond)),
+            ("last_writer", .maybe(table.lastWriter?.description)), ("last_written", .maybe(table.lastWritten)))
+    }
+
+    private static func describe(_ subscription: NodeReading.Subscription) -> JSONValue {
+        .members(
+            ("id", .string(subscription.id)), ("sql", short(subscription.sql)), ("listeners", .integer(Int64(subscription.listeners))),
+            ("rows", .unsigned(subscription.rows)), ("cost_seconds", .inSeconds(subscription.cost)),
+            ("backlog", .unsigned(subscription.backlog)), ("stalled_seconds", .inSeconds(subscription.stalled)))
+    }
+
+    private static func describe(_ certificate: Certificate) -> JSONValue {
+        .members(("key", .string(certificate.key)), ("path", .string(certificate.path)), ("ends", .integer(certificate.end &* 1_000)))
+    }
+
+    private static func short(_ text: String) -> JSONValue {
+        let beginning = text.prefix(Limits.text)
+        return .string(beginning.endIndex == text.endIndex ? text : String(beginning) + "…")
+    }
+}

@@ -1,0 +1,52 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+
+/// How long writes take from each place to each other one: hosts while they are few, and else regions.
+struct LagMatrix: Sendable {
+    /// Hosts up to which each has its row, and regions that have one: the largest.
+    static let placeLimit = 50
+
+    let isByHost: Bool
+    private(set) var places: [String] = []
+    /// What the hosts of one place say of the writes of another, at `from * places.count + to`.
+    private var cells: [[OriginLag]] = []
+
+    init(_ all: [OverviewHost]) {
+        let hosts = all.filter(\.member.state.isPresent)
+        func isOfHost(_ lag: OriginLag) -> Bool { if case .host = lag.origin { true } else { false } }
+        let hasRegionsOnly = hosts.contains { !$0.report.lags.isEmpty } && !hosts.contains { $0.report.lags.contains(where: isOfHost) }
+        isByHost = hosts.count <= Self.placeLimit && !hasRegionsOnly
+        var index: [OriginLag.Origin: Int] = [:]
+        if isByHost {
+            places = hosts.map(\.label)
+            for (place, host) in hosts.enumerated() { index[.host(host.member.record.actor)] = place }
+        } else {
+            let sizes = Dictionary(hosts.map { ($0.region, 1) }, uniquingKeysWith: +)
+            places = sizes.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.placeLimit).map(\.key).sorted()
+            for (place, region) in places.enumerated() { index[.region(region)] = place }
+            for host in hosts { index[.host(host.member.record.actor)] = index[.region(host.region)] }
+        }
+        cells = Array(repeating: [], count: places.count * places.count)
+        for host in hosts {
+            guard let target = index[.host(host.member.record.actor)] else { continue }
+            for lag in host.report.lags {
+                if let source = index[lag.origin] { cells[source * places.count + target].append(lag) }
+            }
+        }
+    }
+
+    /// Of several hosts: the median of the one in the middle, and the 99th percentile of the slowest.
+    var json: JSONValue {
+        func rows(_ figure: ([OriginLag]) -> Duration?) -> JSONValue {
+            .array(
+                places.indices.map { source in
+                    .array(places.indices.map { JSONValue.inSeconds(figure(cells[source * places.count + $0])) })
+                })
+        }
+        let medians = rows { $0.isEmpty ? nil : $0.map(\.median).sorted()[$0.count / 2] }
+        return .members(
+            ("by", .string(isByHost ? "host" : "region")), ("places", .array(places.map(JSONValue.string))), ("p50", medians),
+            ("p99", rows { $0.map(\.percentile99).max() }))
+    }
+}

@@ -1,0 +1,105 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+
+/// A member with the verdict on it, which the page and the commands share.
+struct OverviewHost: Sendable {
+    /// In ascending order of urgency.
+    enum Health: String, CaseIterable, Comparable {
+        /// It has said goodbye, or another member has its address now.
+        case gone
+        case ok, warning, critical
+
+        static func < (left: Health, right: Health) -> Bool { left.rank < right.rank }
+
+        private var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+    }
+
+    /// A host that lacks something for so long is behind, also when it has no room to say so among its troubles.
+    static let behindLimit = Duration.seconds(60)
+
+    let report: HostReport
+    /// What it says of itself, but for that others are down: everybody says that, and it is shown once, at those.
+    let troubles: [Trouble]
+    let isGone: Bool
+
+    var member: Member { report.member.member }
+    var isDown: Bool { member.state == .down && !isGone }
+    var region: String { member.attributes.region ?? "" }
+
+    /// What people call it.
+    var label: String { member.attributes.host ?? "\(member.record.address)" }
+
+    var isBehind: Bool {
+        guard member.state.isPresent else { return false }
+        if troubles.contains(where: { $0.kind == .behind }) { return true }
+        return report.condition.map { !$0.hasCaughtUp || $0.behind >= Self.behindLimit } ?? false
+    }
+
+    var health: Health {
+        if isGone { return .gone }
+        if isDown || troubles.contains(where: { $0.kind == .cutOff }) { return .critical }
+        return member.state == .suspect || isBehind || !troubles.isEmpty ? .warning : .ok
+    }
+
+    /// The members of this cluster, by region and name.
+    ///
+    /// - Parameter ownTroubles: whole, where what a host tells others may be cut short.
+    static func all(_ reports: [HostReport], ownTroubles: [Trouble]?) -> [OverviewHost] {
+        let reports = reports.filter { $0.member.standing == .remembered || $0.member.standing == .unheard }
+        let taken = Set(reports.lazy.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
+        func isGone(_ member: Member) -> Bool { member.state == .left || (member.state == .down && taken.contains(member.record.address)) }
+        let isAnyDown = reports.contains { $0.member.member.state == .down && !isGone($0.member.member) }
+        let hosts = reports.map { report in
+            let troubles = ((report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []).filter { trouble in
+                // A host that this one hears is not cut off itself.
+                let isAboutOthers = trouble.kind == .cutOff && (!report.isSelf || Self.namesDownMembers(trouble.text))
+                return !(isAnyDown && isAboutOthers)
+            }
+            return OverviewHost(report: report, troubles: troubles, isGone: isGone(report.member.member))
+        }
+        // Shorter names first, so that host-9 stands before host-10.
+        return hosts.map { (key: ($0.region, $0.label.utf8.count, $0.label, $0.member.record.actor), host: $0) }
+            .sorted { $0.key < $1.key }.map(\.host)
+    }
+
+    private static func namesDownMembers(_ text: String) -> Bool { text.contains(" is down") || text.contains(" are down") }
+
+    /// One of `hosts` in `docs/status.md`. Programs read the first eight fields by their place, in CSV.
+    var json: JSONValue {
+        let condition = report.condition
+        let build = condition?.build ?? ""
+        return .members(
+            ("id", .string(member.record.actor.description)), ("name", .maybe(member.attributes.host)),
+            ("region", .maybe(member.attributes.region)), ("address", .string("\(member.record.address)")), ("state", .string(state)),
+            ("since", .maybe(report.member.since)), ("rtt_ms", member.roundTrip.map(JSONValue.milliseconds) ?? .null),
+            ("self", .boolean(report.isSelf)), ("health", .string(health.rawValue)), ("last_heard", .maybe(report.lastHeard)),
+            ("told_at", .maybe(condition?.heard)), ("build", build.isEmpty ? .null : .string(build)),
+            ("caught_up", condition.map { .boolean($0.hasCaughtUp) } ?? .null), ("behind_seconds", .inSeconds(condition?.behind)),
+            ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(condition?.lag99)),
+            ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(troubles.map(JSONValue.trouble))))
+    }
+
+    private var state: String {
+        switch member.state {
+        case .alive: "alive"
+        case .suspect: "suspect"
+        case .down: "down"
+        case .left: "left"
+        }
+    }
+}
+
+/// Null where nobody knows.
+extension JSONValue {
+    static func maybe(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
+    static func maybe(_ number: Int64?) -> JSONValue { number.map(JSONValue.integer) ?? .null }
+    static func maybe(_ number: UInt64?) -> JSONValue { number.map(JSONValue.unsigned) ?? .null }
+
+    /// To the microsecond.
+    static func inSeconds(_ duration: Duration?) -> JSONValue { duration.map { .real(Double($0.nanoseconds / 1_000) / 1e6) } ?? .null }
+
+    static func trouble(_ trouble: Trouble) -> JSONValue {
+        .members(("kind", .string(trouble.kind.rawValue)), ("text", .string(trouble.text)), ("since", .maybe(trouble.since)))
+    }
+}

@@ -1,0 +1,120 @@
+import PatinaProtocol
+import PatinaWeb
+
+/// What a browser sees at `/cluster`: one file that holds no data, and asks for `v1/cluster` and `v1/queries` like any client. Its
+/// addresses are relative, so a proxy may offer it below any path.
+enum ClusterPage {
+    static let howToOpen =
+        "the page of the cluster and /v1/cluster are switched off: add cluster_page = true under [api] and restart the agent. "
+        + "`patina status` works without"
+
+    /// Nothing runs or is fetched but the page's own script and style, and no text becomes markup: members are strangers.
+    static func response() -> Response {
+        let nonce = hexadecimalString((0..<16).map { _ in UInt8.random(in: .min ... .max) })
+        let policy =
+            "default-src 'none'; script-src 'nonce-\(nonce)'; style-src 'nonce-\(nonce)'; connect-src 'self'; img-src data:; "
+            + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+        let parts = [
+            head, "<style nonce=\"\(nonce)\">", style, "</style>", body, "<script type=\"module\" nonce=\"\(nonce)\">", basics, views,
+            behaviour, "</script>\n</html>\n",
+        ]
+        return Response(
+            status: 200, contentType: "text/html; charset=utf-8",
+            fields: [
+                HeaderField("content-security-policy", policy), HeaderField("cache-control", "no-store"),
+                HeaderField("x-content-type-options", "nosniff"),
+            ], body: Array(parts.joined(separator: "\n").utf8))
+    }
+
+    private static let head = #"""
+        <!doctype html>
+        <html lang="en">
+        <meta charset="utf-8">
+        <meta name="viewport" content="width=device-width, initial-scale=1">
+        <title>Cluster · Patina</title>
+        <link rel="icon" id="icon" href="data:,">
+        """#
+
+    private static let body = #"""
+        <header>
+          <div class="bar">
+            <a class="brand" href="./">Patina</a>
+            <nav id="sections" aria-label="Sections" hidden>
+              <a href="#hosts">Hosts</a><a href="#lag">Lag</a><a href="#tables">Tables</a><a href="#subscriptions">Subscriptions</a>
+              <a href="#rows">Checks</a><a href="#query">Query</a>
+            </nav>
+            <button id="forget" class="quiet" hidden>Forget token</button>
+            <button id="live" class="quiet" title="Pause or go on" hidden>Live</button>
+          </div>
+          <p id="stale" role="alert" hidden></p>
+        </header>
+        <noscript><p class="card pad">This page needs JavaScript. <code>patina status</code> tells the same.</p></noscript>
+        <form id="login" class="card pad" hidden>
+          <h1>This agent wants a token</h1>
+          <p class="dim">One that may administer. It stays in this tab, and is sent to this agent alone.</p>
+          <label>Token <input id="token" type="password" autocomplete="off" required></label>
+          <p id="refusal" class="critical" role="alert"></p>
+          <button class="primary">Open</button>
+        </form>
+        <main id="main" hidden>
+          <section id="overview" aria-label="Overview">
+            <h1 id="verdict" aria-live="polite"></h1>
+            <p id="viewpoint" class="dim"></p>
+            <dl id="figures" class="card"></dl>
+            <div id="attention"></div>
+          </section>
+          <section id="hosts">
+            <div class="heading">
+              <h2>Hosts</h2>
+              <label class="toggle"><input id="troubled" type="checkbox"> Only with problems</label>
+              <input id="search" type="search" placeholder="Find a host, region or build" aria-label="Find a host, region or build">
+            </div>
+            <div id="regions"></div>
+          </section>
+          <section id="lag">
+            <div class="heading">
+              <h2>How long writes take</h2>
+              <div id="quantile" class="choice" role="radiogroup" aria-label="Which writes">
+                <label><input type="radio" name="quantile" value="p50" checked> Median</label>
+                <label><input type="radio" name="quantile" value="p99"> 99th percentile</label>
+              </div>
+            </div>
+            <div id="matrix" class="card"></div>
+          </section>
+          <section id="tables">
+            <div class="heading"><h2>Tables</h2><p id="tables-note" class="dim"></p></div>
+            <div id="table-list" class="card"></div>
+          </section>
+          <section id="subscriptions">
+            <div class="heading"><h2>Subscriptions</h2><p id="subscriptions-note" class="dim"></p></div>
+            <div id="subscription-list" class="card"></div>
+          </section>
+          <section id="rows">
+            <div class="heading"><h2>Waiting and refused rows</h2><p id="rows-note" class="dim"></p></div>
+            <div id="row-list" class="card"></div>
+          </section>
+          <div class="pair">
+            <section id="audits"><div class="heading"><h2>Audits</h2></div><div id="audit" class="card"></div></section>
+            <section id="certificates">
+              <div class="heading"><h2>Certificates</h2></div><div id="certificate-list" class="card"></div>
+            </section>
+          </div>
+          <section id="query">
+            <div class="heading"><h2>Query</h2><p class="dim">Reads this host's database, and writes nothing</p></div>
+            <div class="card">
+              <form id="ask" class="pad">
+                <textarea id="sql" rows="3" spellcheck="false" autocapitalize="off" aria-label="A query" required
+                  placeholder="SELECT * FROM __patina_members"></textarea>
+                <div class="actions">
+                  <button id="run" class="primary" aria-keyshortcuts="Control+Enter">Run</button>
+                  <button id="stop" type="button" class="quiet" hidden>Stop</button>
+                  <span id="outcome" class="dim" role="status">Ctrl+Enter runs it</span>
+                </div>
+              </form>
+              <div id="result"></div>
+            </div>
+          </section>
+          <footer class="dim">The same in a terminal: <code>patina status</code>. For programs: <code>GET /v1/cluster</code>.</footer>
+        </main>
+        """#
+}

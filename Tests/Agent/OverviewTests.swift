@@ -1,0 +1,144 @@
+// Goal: the view of the cluster names what is wrong once, the worst first, and people can read it at any size whatever members say.
+
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+import TestSupport
+import Testing
+
+@testable import PatinaAgent
+
+@Suite struct OverviewTests {
+    private static let now: Int64 = 1_800_000_000_000
+
+    private static func actor(_ number: Int) -> ActorID { ActorID(high: UInt64(number) << 32, low: 1) }
+
+    /// The first is this host.
+    private static func host(
+        _ number: Int, _ state: Member.State = .alive, region: String = "ams", name: String? = nil, at place: Int? = nil,
+        _ change: (inout HostReport.Condition) -> Void = { _ in }
+    ) -> HostReport {
+        let record = MemberRecord(
+            actor: actor(number), address: Address(ipv4: 0x0A00_0000 + UInt32(place ?? number), port: 4_001), generation: 1)
+        let attributes = MemberAttributes(host: name ?? "host-\(number)", region: region)
+        var report = HostReport(
+            MemberReport(Member(record: record, incarnation: 0, state: state, roundTrip: .milliseconds(12), attributes: attributes)))
+        var condition = HostReport.Condition()
+        (condition.build, condition.freeBytes, condition.heard) = ("0.1.0", 40 << 30, now)
+        change(&condition)
+        (report.condition, report.isSelf, report.member.since, report.lastHeard) = (condition, number == 1, now - 300_000, now - 310_000)
+        return report
+    }
+
+    private static func overview(_ reports: [HostReport], troubles: [Trouble] = []) -> JSONValue {
+        ClusterOverview(time: now, status: AgentStatus(actor: actor(1)), reports: reports, troubles: troubles).json
+    }
+
+    private static func kinds(_ overview: JSONValue) -> [String?] { (overview["attention"]?.array ?? []).map { $0["kind"]?.string } }
+    private static func healths(_ overview: JSONValue) -> [String?] { (overview["hosts"]?.array ?? []).map { $0["health"]?.string } }
+
+    @Test("overview: hosts that have left or were replaced, and a moment's lack, need no attention")
+    func calm() {
+        let view = Self.overview([Self.host(1), Self.host(2, .left), Self.host(3, .down, at: 4), Self.host(4) { $0.behind = .seconds(2) }])
+        #expect(view["health"] == .string("ok") && Self.kinds(view) == [] && Self.healths(view) == ["ok", "gone", "gone", "ok"])
+        #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts, none behind.")
+    }
+
+    @Test("overview: a host that is down is named once, though everybody says so")
+    func down() {
+        let said = Trouble(.cutOff, "host-3 is down since noon")
+        let view = Self.overview([Self.host(1), Self.host(2) { $0.troubles = [said] }, Self.host(3, .down)], troubles: [said])
+        #expect(view["health"] == .string("critical") && Self.kinds(view) == ["down"] && Self.healths(view) == ["ok", "ok", "critical"])
+        #expect(view["problems"]?.array?.count == 1)
+        let lines = StatusText(view, width: nil, showsAll: false).lines
+        #expect(lines.contains("  host-3: for 5 min (since 07:55:00Z), last heard 5 min ago, 10.0.0.3:4001"))
+    }
+
+    @Test("overview: that this host hears nobody comes before the hosts that it does not hear")
+    func alone() {
+        let view = Self.overview([Self.host(1), Self.host(2, .down)], troubles: [Trouble(.cutOff, "no other member answers")])
+        #expect(Self.kinds(view) == ["cut_off", "down"])
+    }
+
+    @Test("status: who is behind, by how much, since when and what to do stand before the hosts, the worst first")
+    func behind() {
+        let view = Self.overview([
+            Self.host(1), Self.host(2) { ($0.behind, $0.missingVersions) = (.seconds(70), 1) },
+            Self.host(3) { ($0.behind, $0.missingVersions) = (.seconds(600), 12_345) },
+            Self.host(4) { $0.troubles = [Trouble(.disk, "the disk fills: make room")] },
+        ])
+        let lines = StatusText(view, width: 80, showsAll: false).lines
+        #expect(lines[0] == "3 of 4 hosts need attention." && Self.kinds(view) == ["behind", "disk"])
+        #expect(
+            lines[3...5] == [
+                "BEHIND (2)", "  host-3: lacks 12,345 versions, for 10 min (since 07:50:00Z)",
+                "  host-2: lacks 1 version, for 70 s (since 07:58:50Z)",
+            ])
+        #expect(lines[6].hasPrefix("  What to do: ") && lines.contains("    the disk fills: make room"))
+    }
+
+    @Test("status: a thousand members fit a screen or two of 80 columns, and all are there when asked for")
+    func thousand() {
+        let view = Self.overview(
+            (1...1_000).map { Self.host($0, $0 % 10 == 0 ? .down : .alive, region: "region-\($0 % 20)", name: "worker-\($0).example.com") })
+        let (short, long) = (StatusText(view, width: 80, showsAll: false).lines, StatusText(view, width: 80, showsAll: true).lines)
+        #expect(short.count < 50 && short.contains("  and 95 more: patina status --all"))
+        #expect(long.count { $0.hasPrefix("worker-") } == 1_000)
+        #expect((short + long).filter { $0.count > 80 } == [])
+    }
+
+    @Test("members: what has no room stands below its host")
+    func narrow() {
+        let hosts = Self.overview([Self.host(1), Self.host(2, .down)])["hosts"]?.array ?? []
+        for width in [40, 60, 80, 200] {
+            let lines = HostTable(hosts, now: Self.now, width: width).lines(isComplete: true)
+            #expect(lines.allSatisfy { $0.count <= width })
+            let text = lines.joined().filter { $0 != " " }
+            for part in ["10.0.0.2:4001", "ams", "0.1.0", "40GiB", "00000002", "lastheard5minago"] { #expect(text.contains(part)) }
+        }
+    }
+
+    @Test("status: whatever members say is shown, not obeyed, and no number is too large")
+    func strangers() {
+        let evil = "a\u{1b}[2J\nb\u{202e}"
+        let host = Self.host(2, region: evil, name: evil) {
+            ($0.build, $0.behind, $0.missingVersions, $0.freeBytes, $0.heard) = (evil, .seconds(Int64.max), .max, .max, .min)
+            $0.troubles = [Trouble(.other, evil, since: .max), Trouble(.clock, evil, since: .min)]
+        }
+        for (others, showsAll) in [(0, false), (0, true), (40, false)] {
+            let view = Self.overview([Self.host(1), host] + (0..<others).map { Self.host($0 + 3) })
+            let text = StatusText(view, width: 80, showsAll: showsAll).lines.joined()
+            #expect(text.contains(#"a\u{1b}[2J"#) && !text.unicodeScalars.contains { $0.value < 0x20 || $0.value == 0x202E })
+        }
+    }
+
+    @Test("lag: by host up to 50 and by region above, the origin first", arguments: [50, 51])
+    func matrix(count: Int) {
+        var reports = (1...count).map { Self.host($0, region: $0 == 1 ? "ams" : "syd") }
+        for (place, milliseconds) in [(1, 100), (2, 300), (3, 200)] {
+            reports[place].lags = [
+                OriginLag(.host(Self.actor(1)), median: .milliseconds(milliseconds), percentile99: .milliseconds(2 * milliseconds))
+            ]
+        }
+        let lag = Self.overview(reports)["lag"]
+        func cell(_ name: String, _ source: Int, _ target: Int) -> Double? { lag?[name]?.array?[source].array?[target].number }
+        #expect(lag?["by"]?.string == (count == 50 ? "host" : "region") && lag?["places"]?.array?.count == (count == 50 ? 50 : 2))
+        #expect([cell("p50", 0, 1), cell("p99", 0, 1), cell("p50", 1, 0)] == (count == 50 ? [0.1, 0.2, nil] : [0.2, 0.6, nil]))
+    }
+
+    @Test("overview: a backend that tells little has its members and problems shown, and rows that it cannot count are unknown")
+    func plainBackend() async throws {
+        var backend = ScriptedBackend()
+        backend.actor = Self.actor(1)
+        backend.knownMembers = [Self.host(1), Self.host(2)].map(\.member.member)
+        backend.reportedStatus?.problems = ["something is odd"]
+        backend.reportedStatus?.heldValues = 3
+        backend.onQuery = { (_, _) async throws(StoreError) in throw .interrupted }
+        let view = try #require(await Overseer(backend: backend).overview(withLags: false)).json
+        #expect(Self.kinds(view) == ["other"] && Self.healths(view) == ["warning", "ok"] && view["database"] == .null)
+        #expect(view["unapplied"]?["refused"]?.integer == 3 && view["unapplied"]?["groups"] == .null)
+        backend.reportedStatus = nil
+        #expect(await Overseer(backend: backend).overview(withLags: false) == nil)
+    }
+}

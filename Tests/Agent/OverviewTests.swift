@@ -42,7 +42,7 @@ import Testing
     func calm() {
         let view = Self.overview([Self.host(1), Self.host(2, .left), Self.host(3, .down, at: 4), Self.host(4) { $0.behind = .seconds(2) }])
         #expect(view["health"] == .string("ok") && Self.kinds(view) == [] && Self.healths(view) == ["ok", "gone", "gone", "ok"])
-        #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts, none behind.")
+        #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts.")
     }
 
     @Test("overview: a host that is down is named once, though everybody says so")
@@ -63,19 +63,20 @@ import Testing
 
     @Test("status: who is behind, by how much, since when and what to do stand before the hosts, the worst first")
     func behind() {
+        let said = Trouble(.behind, "look at its disk", since: Self.now - 600_000)
         let view = Self.overview([
-            Self.host(1), Self.host(2) { ($0.behind, $0.missingVersions) = (.seconds(70), 1) },
-            Self.host(3) { ($0.behind, $0.missingVersions) = (.seconds(600), 12_345) },
+            Self.host(1), Self.host(2) { ($0.behind, $0.missingVersions, $0.hasCaughtUp) = (.seconds(70), 1, false) },
+            Self.host(3) { ($0.behind, $0.missingVersions, $0.troubles) = (.seconds(180), 12_345, [said]) },
             Self.host(4) { $0.troubles = [Trouble(.disk, "the disk fills: make room")] },
         ])
         let lines = StatusText(view, width: 80, showsAll: false).lines
         #expect(lines[0] == "3 of 4 hosts need attention." && Self.kinds(view) == ["behind", "disk"])
         #expect(
-            lines[3...5] == [
-                "BEHIND (2)", "  host-3: lacks 12,345 versions, for 10 min (since 07:50:00Z)",
-                "  host-2: lacks 1 version, for 70 s (since 07:58:50Z)",
+            lines[3...6] == [
+                "BEHIND (2)", "  host-3: 3 min behind, lacks 12,345 versions, for 10 min (since 07:50:00Z)", "    look at its disk",
+                "  host-2: 70 s behind, lacks 1 version, catching up after its start",
             ])
-        #expect(lines[6].hasPrefix("  What to do: ") && lines.contains("    the disk fills: make room"))
+        #expect(lines[7].hasPrefix("  What to do: ") && lines.contains("    the disk fills: make room"))
     }
 
     @Test("status: a thousand members fit a screen or two of 80 columns, and all are there when asked for")
@@ -104,7 +105,7 @@ import Testing
         let evil = "a\u{1b}[2J\nb\u{202e}"
         let host = Self.host(2, region: evil, name: evil) {
             ($0.build, $0.behind, $0.missingVersions, $0.freeBytes, $0.heard) = (evil, .seconds(Int64.max), .max, .max, .min)
-            $0.troubles = [Trouble(.other, evil, since: .max), Trouble(.clock, evil, since: .min)]
+            $0.troubles = [Trouble(.other, evil, since: .max), Trouble(.behind, evil, since: .min)]
         }
         for (others, showsAll) in [(0, false), (0, true), (40, false)] {
             let view = Self.overview([Self.host(1), host] + (0..<others).map { Self.host($0 + 3) })

@@ -71,6 +71,7 @@ class Page:
     def resize(self, width: int, height: int, scheme: str = "light") -> None:
         """As on a screen of this size, light or dark."""
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+        self.call("Emulation.setScrollbarsHidden", hidden=True)
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def photograph(self, path: pathlib.Path) -> None:

@@ -120,6 +120,7 @@ struct DevelopmentLayout: Sendable {
 
             [api]
             bind_addr = \(TOMLText.quote(node.api.description))
+            cluster_page = true
 
             [admin]
             uds_path = \(TOMLText.quote(node.adminSocket))

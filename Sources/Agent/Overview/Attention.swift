@@ -53,14 +53,14 @@ struct Attention: Sendable {
     private static func behind(_ hosts: [OverviewHost]) -> Attention {
         let items = hosts.filter(\.isBehind).map { host -> Item in
             let trouble = host.troubles.first { $0.kind == .behind }
-            let since = host.report.condition.flatMap { $0.behind > .zero ? $0.heard &- $0.behind.milliseconds : nil }
-            return Item(host: host, since: since ?? trouble?.since ?? host.report.member.since, text: trouble?.text)
+            return Item(host: host, since: trouble?.since, text: trouble?.text)
         }
+        func arrears(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
         return Attention(
             kind: Trouble.Kind.behind.rawValue, title: title(of: .behind),
             advice: "Its answers are old: keep readers away until it has caught up, which it does by itself. "
                 + "If what it lacks does not shrink, look at its disk, its load and its link.",
-            items: items.sorted { $0.since ?? .max < $1.since ?? .max })
+            items: items.sorted { arrears($0) > arrears($1) })
     }
 
     private static func title(of kind: Trouble.Kind) -> String {

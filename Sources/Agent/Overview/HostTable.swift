@@ -85,5 +85,6 @@ struct ShownHost {
         return seconds < 1 && isStarting ? "start" : Amount.span(seconds: seconds)
     }
 
+    var arrears: String? { number("behind_seconds").flatMap { $0 >= 1 ? "\(Amount.span(seconds: $0)) behind" : nil } }
     var lack: String? { number("missing_versions").flatMap { $0 > 0 ? "lacks \(Amount.count($0, "version"))" : nil } }
 }

@@ -15,9 +15,6 @@ struct OverviewHost: Sendable {
         private var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
     }
 
-    /// A host that lacks something for so long is behind, also when it has no room to say so among its troubles.
-    static let behindLimit = Duration.seconds(60)
-
     let report: HostReport
     /// What it says of itself, but for that others are down: everybody says that, and it is shown once, at those.
     let troubles: [Trouble]
@@ -30,11 +27,8 @@ struct OverviewHost: Sendable {
     /// What people call it.
     var label: String { member.attributes.host ?? "\(member.record.address)" }
 
-    var isBehind: Bool {
-        guard member.state.isPresent else { return false }
-        if troubles.contains(where: { $0.kind == .behind }) { return true }
-        return report.condition.map { !$0.hasCaughtUp || $0.behind >= Self.behindLimit } ?? false
-    }
+    /// How much is too much, each host judges by its own configuration.
+    var isBehind: Bool { member.state.isPresent && (report.condition?.hasCaughtUp == false || troubles.contains { $0.kind == .behind }) }
 
     var health: Health {
         if isGone { return .gone }

@@ -39,7 +39,7 @@ package struct StatusText {
         let counted = hosts.count { $0.text("health") != "gone" }
         let troubled = hosts.count { $0.text("health") == "warning" || $0.text("health") == "critical" }
         let all = Amount.count(Double(counted), "host")
-        let words = troubled == 0 ? "All is well: \(all), none behind." : "\(troubled) of \(all) need\(troubled == 1 ? "s" : "") attention."
+        let words = troubled == 0 ? "All is well: \(all)." : "\(troubled) of \(all) need\(troubled == 1 ? "s" : "") attention."
         let name = hosts.first(where: \.isSelf)?.text("name") ?? ""
         return wrap(words) + wrap("Seen from \(name.isEmpty ? "this host" : name) at \(utcText(unixMilliseconds: now)).")
     }
@@ -73,7 +73,7 @@ package struct StatusText {
                     since ?? "not heard since this agent started", host.age("last_heard").map { "last heard \($0) ago" },
                     host.text("address"),
                 ]
-            case "behind": [host.lack, host.isStarting ? "catching up after its start" : nil, since]
+            case "behind": [host.arrears, host.lack, host.isStarting ? "catching up after its start" : nil, since]
             default: [since]
             }
         return facts.compactMap(\.self)

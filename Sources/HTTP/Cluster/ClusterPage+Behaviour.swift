@@ -4,7 +4,6 @@ extension ClusterPage {
         const limits = {
           // What is shown until more is asked for.
           items: 3, rows: 12, openHosts: 30, foundHosts: 200,
-          certificateDays: 14,
           // Milliseconds between two questions, for up to `manyHosts` and for more, and for an answer.
           pause: 2500, longPause: 5000, manyHosts: 200, patience: 10000,
           // Of a query: rows, characters of its answer and of one cell, bytes shown of a blob, seconds.

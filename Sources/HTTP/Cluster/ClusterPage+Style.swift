@@ -153,7 +153,7 @@ extension ClusterPage {
         #matrix td.none { background: var(--soft); color: var(--dim); }
         #matrix td.chosen { outline: 2px solid var(--ink); outline-offset: -1px; }
         #matrix .medium td { min-width: 3rem; padding: .25rem .2rem; font-size: .82rem; border-radius: 3px; }
-        #matrix .medium th, #matrix .dense th { padding: 0 .5rem 0 0; }
+        #matrix .medium th, #matrix .dense th { padding: 0 .5rem; }
         #matrix :is(.medium, .dense) thead th { padding: 0 0 .3rem; vertical-align: bottom; }
         #matrix :is(.medium, .dense) thead th + th span { writing-mode: vertical-rl; rotate: 180deg; max-height: 7rem; }
         #matrix .dense table { border-spacing: 1px; }
@@ -179,8 +179,8 @@ extension ClusterPage {
           .bar { flex-wrap: wrap; gap: 0 .5rem; padding-top: .6rem; }
           :root { scroll-padding-top: 7rem; }
           .brand { margin-right: auto; }
-          nav { order: 1; flex: 1 0 100%; margin-left: -.7rem; }
-          nav a { padding-block: .7rem; }
+          nav { order: 1; flex: 1 0 100%; margin-inline: -.45rem; }
+          nav a { padding: .7rem .45rem; font-size: .93rem; }
           h1 { font-size: 1.45rem; }
           section { margin-top: 2rem; }
           /* Below this size a phone zooms in on a field. */
@@ -197,6 +197,7 @@ extension ClusterPage {
           .stack tr > * { padding: 0 !important; text-align: left; white-space: normal; overflow-wrap: anywhere; }
           .stack tbody th, .stack td.prose { grid-column: 1 / -1; }
           .stack tbody th { font-weight: 600; }
+          .stack tbody th .dim { font-weight: 400; }
           .stack td[data-label]::before { content: attr(data-label); display: block; font-size: .8rem; color: var(--dim); }
           .stack tr.region { padding: 0; }
           .stack tr.remark { padding-top: 0; }

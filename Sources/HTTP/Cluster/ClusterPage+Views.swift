@@ -38,7 +38,9 @@ extension ClusterPage {
             if (kind === "down" || kind === "suspect") {
               return [since || "not heard since this agent started", lastHeard(host), host.address];
             }
-            return kind === "behind" ? [lack(host), host.caught_up === false && "catching up after its start", since] : [since];
+            if (kind !== "behind") return [since];
+            const arrears = host.behind_seconds >= 1 && `${span(host.behind_seconds)} behind`;
+            return [arrears, lack(host), host.caught_up === false && "catching up after its start", since];
           };
           const rest = all - shown.length;
           return h("article", { key: kind, class: `concern ${health}` },
@@ -118,7 +120,7 @@ extension ClusterPage {
 
         // The same colour means the same everywhere: from a millisecond to a second in green, and beyond in the colours of trouble.
         const shade = (seconds) => seconds >= 10 ? { class: "critical", share: 65 } : seconds >= 1 ? { class: "warning", share: 55 }
-          : { class: "ok", share: Math.round(8 + 7.5 * Math.log10(Math.max(1, seconds * 1000)) ** 2) };
+          : { class: "ok", share: Math.round(10 + 12 * Math.log10(Math.max(1, seconds * 1000)) ** 1.5) };
 
         function showLag({ lag }) {
           const cells = lag[document.querySelector("[name=quantile]:checked").value], last = lag.places.length - 1;
@@ -196,10 +198,10 @@ extension ClusterPage {
           ], subscriptions, ({ id }) => id) : empty("Nobody follows a query here."));
         }
 
-        function showChecks({ unapplied, audit, certificates, time }) {
+        function showChecks({ unapplied, audit, certificates, problems, time }) {
           const { waiting_versions: waiting, refused, groups } = unapplied;
-          show("rows-note", waiting + refused > 0 &&
-            `${count(waiting, "version")} waiting for a schema, ${count(refused, "value")} refused`);
+          const sums = [waiting > 0 && `${count(waiting, "version")} waiting`, refused > 0 && `${count(refused, "value")} refused`];
+          show("rows-note", sums.filter(Boolean).join(", "));
           show("row-list", groups?.length ? listing("Waiting and refused rows", [
             { name: "Table", cell: ({ table, column }) =>
               table ? h("span", { class: "mono" }, visible(column ? `${table}.${column}` : table)) : "whole versions" },
@@ -222,8 +224,8 @@ extension ClusterPage {
               { name: "Key", kind: "prose", cell: ({ key }) => h("span", { class: "mono" }, visible(key)) },
               { name: "Why", kind: "prose", cell: ({ cause }) => causes[cause] ?? cause },
             ], audit.open, ({ table, key }) => `${table} ${key}`)));
-          const left = ({ ends }) => ends <= time ? tinted("critical", "ended")
-            : tinted(ends - time < limits.certificateDays * 86400e3 ? "warning" : "", span((ends - time) / 1000));
+          const left = ({ ends, key }) => ends <= time ? tinted("critical", "ended")
+            : tinted(problems.some(({ text }) => text.includes(`(${key}) ends`)) ? "warning" : "", span((ends - time) / 1000));
           show("certificate-list", certificates.length ? listing("Certificates", [
             { name: "Of this host", kind: "prose", cell: ({ key, path }) =>
               [visible(key), h("div", { class: "mono dim" }, visible(path))] },

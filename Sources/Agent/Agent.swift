@@ -116,6 +116,7 @@ public struct Agent: Sendable {
     /// - Parameter ending: told when the shutdown begins.
     private func serve(_ node: any AgentNode, until end: OneShot<Void>, _ reloader: Reloader, ending: () -> Void) async throws {
         let notifier = SystemdNotifier(environment: environment)
+        let configuration = configuration.withOwnToken
         let doors: AgentDoors
         do {
             doors = try await AgentDoors.open(node, configuration, file: configurationFile, log)
@@ -128,7 +129,7 @@ public struct Agent: Sendable {
         let consul: Task<Void, Never>?
         do throws(AgentError) {
             consul = try configuration.copyConsul(doors.addresses, log.logger(label: "patina.consul"))
-            templates = try AgentTemplates.start(configuration, doors.addresses, log.logger(label: "patina.templates"))
+            templates = try AgentTemplates.start(configuration, doors.addresses, doors.tokens, log.logger(label: "patina.templates"))
         } catch {
             ending()
             await doors.close()

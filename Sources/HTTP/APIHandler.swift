@@ -9,7 +9,12 @@ import PatinaWeb
 /// It is called where connections are served, so nothing here waits: data comes back on the threads that have it.
 final class APIHandler: WebHandler {
     let backend: any AgentBackend
+    /// The same, where there are named tokens and it can hold them to their rights.
+    let restricting: (any Restricting)?
+    /// The same for transactions without a named token: the log of writes tells those with the token for everything from those without.
+    let usualWriter: any AgentBackend
     let authorization: Authorization
+    private let hasNamedTokens: Bool
     let limits: HTTPLimits
     /// What the agent knows of itself that an operator should look at.
     let problems: @Sendable () -> [String]
@@ -28,6 +33,9 @@ final class APIHandler: WebHandler {
         self.overview = overview
         self.problems = problems
         self.backend = backend
+        hasNamedTokens = authorization.tokens != nil
+        restricting = hasNamedTokens ? backend as? any Restricting : nil
+        usualWriter = authorization.isOpen ? backend : (backend as? any Restricting)?.restricted(to: .everything) ?? backend
         self.authorization = authorization
         self.limits = limits
         self.crossOrigin = crossOrigin
@@ -58,11 +66,13 @@ final class APIHandler: WebHandler {
     }
 
     private func judge(_ head: RequestHead, _ route: Route?) -> Acceptance {
-        if let refusal = authorization.refusal(of: head) { return .refuse(refusal) }
+        let verdict = authorization.verdict(on: head)
+        if case .refused(let refusal) = verdict { return .refuse(refusal) }
         if let refusal = crossOrigin.refusal(of: head, route) { return .refuse(refusal) }
         guard let route else { return .refuse(Response(status: 404)) }
         if head.method == .options { return .refuse(.allowing(route.methods, status: 204)) }
         guard let operation = route.operation(head.method) else { return .refuse(.allowing(route.methods)) }
+        if case .named(let bearer) = verdict, let refusal = refusal(of: bearer, at: route) { return .refuse(refusal) }
         guard operation.body != nil else { return .read(bodyLimit: limits.inlineBytes) }
         guard head.hasContentType("application/json") || Self.isJSON(head.contentType) else {
             return .refuse(.text(415, "the body must be JSON, with the header content-type: application/json"))
@@ -100,11 +110,27 @@ final class APIHandler: WebHandler {
             preconditionFailure("a request without an operation was answered by its head")
         }
         let query = RequestQuery(request.head.query)
+        var call = Route.Call(request: request, query: query, exchange: exchange, limit: lanes[route.lane.rawValue], turn: turn)
+        if hasNamedTokens, let refusal = admit(&call, to: route) { return exchange.respond(refusal) }
         do {
-            try operation.answer(
-                self, Route.Call(request: request, query: query, exchange: exchange, limit: lanes[route.lane.rawValue], turn: turn))
+            try operation.answer(self, call)
         } catch {
             exchange.respond(refusal(error, of: request.body, for: route))
+        }
+    }
+
+    /// Looks at the token once more, as it may have been revoked while the body came, and ties the call to it.
+    private func admit(_ call: inout Route.Call, to route: Route) -> Response? {
+        switch authorization.verdict(on: call.request.head) {
+        case .everything: return nil
+        case .refused(let refusal): return refusal
+        case .named(let bearer):
+            if let refusal = refusal(of: bearer, at: route) { return refusal }
+            call.bearer = bearer
+            // A transaction that has begun is answered: its client has to know whether it was committed.
+            let (lease, name) = (route.nature == .writes ? TokenLease() : bearer.lease, bearer.rights.name)
+            call.exchange = call.exchange.relayed(revokedBy: lease.watch) { $0.naming(name) }
+            return nil
         }
     }
 

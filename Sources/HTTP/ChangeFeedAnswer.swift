@@ -36,8 +36,8 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     }
 
     func refuse(_ refusal: SubscriptionRefusal) {
-        // The feed itself has nothing else against a request.
-        if case .query(let reason) = refusal { return refuse(reason, code: "history_lost") }
+        // But for rights, the feed itself has nothing else against a request.
+        if case .query(let reason) = refusal, !refusal.isForbidden { return refuse(reason, code: "history_lost") }
         place.leave()
         exchange.respond(.refusal(refusal))
     }

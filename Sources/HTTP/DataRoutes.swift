@@ -32,7 +32,8 @@ extension APIHandler {
         guard !statements.isEmpty else { return exchange.respond(transactionFailure(400, "at least 1 statement is required")) }
         guard limit.enter() else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
-        let cancel = backend.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, turn, share] result in
+        let writer = call.bearer == nil ? usualWriter : node(for: call)
+        let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, turn, share] result in
             defer { withExtendedLifetime(turn) {} }
             limit.leave()
             // Before the answer: the client may send the next one at once.
@@ -43,6 +44,7 @@ extension APIHandler {
                 exchange.respond(.json(200, encode(outcome, blobs, time: started.duration(to: .now))))
             case .failure(.keyOfAnotherTransaction):
                 exchange.respond(transactionFailure(422, StoreError.keyOfAnotherTransaction.description))
+            case .failure(let error) where error.isForbidden: exchange.respond(.error(403, error.description))
             case .failure(let error): exchange.respond(transactionFailure(error.isOverload ? 503 : 500, error.message))
             }
         }
@@ -54,6 +56,7 @@ extension APIHandler {
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
         let versions = try query.seenVersions()
+        let backend = node(for: call)
         guard limit.enter() else { return exchange.respond(.overloaded) }
         guard versions.isEmpty else {
             let task = Task {

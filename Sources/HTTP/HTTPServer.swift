@@ -12,6 +12,8 @@ public final class HTTPServer: Sendable {
         public var identity: ServerIdentity?
         public var endpointName: String?
         public var bearerToken: String?
+        /// Named tokens, beside `bearerToken` or alone. They need a backend that is `Restricting`.
+        package var tokens: (any TokenSource)?
         public var limits = HTTPLimits()
         /// Names under which clients on the same host may call it beside its own, for those of a proxy; `*`: all. They matter on loopback
         /// and without a token: otherwise every name is right.
@@ -40,14 +42,15 @@ public final class HTTPServer: Sendable {
         server = WebServer(
             limits: configuration.limits.web, handler: Self.makeHandler(configuration, backend: backend), identity: configuration.identity,
             // No page of a stranger has the token.
-            names: configuration.bearerToken == nil ? names : nil, loop: loop, logger: logger)
+            names: configuration.bearerToken == nil && configuration.tokens == nil ? names : nil, loop: loop, logger: logger)
     }
 
     /// What answers the requests, for whoever has connections of another kind.
     package static func makeHandler(_ configuration: Configuration, backend: any AgentBackend) -> some WebHandler {
         APIHandler(
             backend: backend,
-            authorization: Authorization(endpointName: configuration.endpointName, bearerToken: configuration.bearerToken),
+            authorization: Authorization(
+                endpointName: configuration.endpointName, bearerToken: configuration.bearerToken, tokens: configuration.tokens),
             limits: configuration.limits,
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),

@@ -54,14 +54,15 @@ enum OpenAPI {
 
     static func document(of routes: [Route]) -> [UInt8] {
         let paths = routes.map { route in
-            let operations = route.operations.map { "      \"\($0.method)\": \(json($0.operation))" }
+            let operations = route.operations.map { "      \"\($0.method)\": \(json($0.operation, route.need))" }
             return "    \"\(route.path)\": {\n\(operations.joined(separator: ",\n"))\n    }"
         }
         return Array("{\n\(head)\n  \"paths\": {\n\(paths.joined(separator: ",\n"))\n  },\n\(components)\n}\n".utf8)
     }
 
-    private static func json(_ operation: Route.Operation) -> String {
+    private static func json(_ operation: Route.Operation, _ need: RouteNeed) -> String {
         var members = [#""summary": "\#(operation.summary)""#]
+        members.append(#""description": "\#(need == .anyToken ? "Any token will do" : "A named token needs the right \(need.rawValue)")""#)
         if !operation.parameters.isEmpty {
             members.append("\"parameters\": [\(operation.parameters.map { "\n          " + $0.json }.joined(separator: ","))\n        ]")
         }

@@ -12,7 +12,7 @@ extension Route {
     ]
 
     private static let transactions = Route(
-        "/v1/transactions", .writes, lane: .transactions,
+        "/v1/transactions", .writes, lane: .transactions, needs: .write,
         post: Operation(
             "Run statements in one transaction",
             parameters: [
@@ -32,7 +32,7 @@ extension Route {
         ) { try $0.answerTransaction($1) })
 
     private static let queries = Route(
-        "/v1/queries", .reads, lane: .queries,
+        "/v1/queries", .reads, lane: .queries, needs: .read,
         post: Operation(
             "Run a query",
             parameters: [
@@ -44,7 +44,7 @@ extension Route {
         ) { try $0.answerQuery($1) })
 
     private static let subscriptions = Route(
-        "/v1/subscriptions", .reads, lane: .subscriptions,
+        "/v1/subscriptions", .reads, lane: .subscriptions, needs: .follow,
         get: Operation(
             "The same as Server-Sent Events, for browsers",
             parameters: [
@@ -57,7 +57,7 @@ extension Route {
         ) { try $0.answerNewSubscription($1) })
 
     private static let subscription = Route(
-        "/v1/subscriptions/{id}", .reads, lane: .subscriptions,
+        "/v1/subscriptions/{id}", .reads, lane: .subscriptions, needs: .follow,
         get: Operation(
             "Go on with a subscription; 404: it is gone, subscribe anew",
             parameters: [
@@ -67,7 +67,7 @@ extension Route {
         ) { try $0.answerKnownSubscription($1) })
 
     private static let updates = Route(
-        "/v1/updates/{table}", .reads, lane: .feeds,
+        "/v1/updates/{table}", .reads, lane: .feeds, needs: .follow,
         post: Operation(
             "Hear which rows of a table change",
             parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#), .heartbeat],
@@ -75,7 +75,7 @@ extension Route {
         ) { try $0.answerUpdates($1) })
 
     private static let changes = Route(
-        "/v1/changes", .reads, lane: .feeds,
+        "/v1/changes", .reads, lane: .feeds, needs: .follow,
         get: Operation(
             "Every change of every row, with its values before and after",
             parameters: [
@@ -85,7 +85,7 @@ extension Route {
         ) { try $0.answerChanges($1) })
 
     private static let tableStats = Route(
-        "/v1/table_stats", .reads, lane: .counts,
+        "/v1/table_stats", .reads, lane: .counts, needs: .read,
         post: Operation(
             "Count the rows of tables",
             body: .init(
@@ -97,11 +97,14 @@ extension Route {
         ) { api, call in
             _ = try call.query.timeout()
             let tables = try TableStatsRequest(call.request.body, limit: api.limits.countedTables)
-            call.answer { await api.tableStatsReply(tables) }
+            if let rights = call.bearer?.rights, let refusal = RouteNeed.read.refusal(of: rights, tables: tables.tables) {
+                return call.exchange.respond(refusal)
+            }
+            call.answer { [node = api.node(for: call)] in await api.tableStatsReply(tables, from: node) }
         })
 
     private static let health = Route(
-        "/v1/health", .harmless, lane: .status,
+        "/v1/health", .harmless, lane: .status, needs: .anyToken,
         get: Operation(
             "How the node is; 503, or failure_status, beyond a bound that is given",
             parameters: [
@@ -118,7 +121,7 @@ extension Route {
         })
 
     private static let ready = Route(
-        "/v1/ready", .harmless, lane: .status,
+        "/v1/ready", .harmless, lane: .status, needs: .anyToken,
         get: Operation("Whether the node has caught up since its start", responses: ["200": .ready, "503": .ready]) { api, call in
             call.answer { await api.readyReply() }
         })

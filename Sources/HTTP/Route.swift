@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaWeb
 
 /// A path of the API, declared once: who may ask it and how, what answers, `/v1/openapi.json` and the table in `docs/http-api.md` follow
@@ -48,11 +49,13 @@ final class Route: Sendable {
     struct Call {
         let request: Request
         let query: RequestQuery
-        let exchange: Exchange
+        var exchange: Exchange
         /// That of the route's lane.
         let limit: ConcurrencyLimit
         /// Of a large body; to be kept until it is answered.
         let turn: Turns.Turn?
+        /// Nil: its sender may do everything. Else tables are to be asked through `APIHandler.node(for:)`.
+        var bearer: TokenBearer?
 
         /// The last part of the path, for routes that have a name there.
         var name: String { QueryPairs.decoded(request.head.path.split(separator: "/").last ?? "") }
@@ -73,6 +76,8 @@ final class Route: Sendable {
     let path: StaticString
     let nature: Nature
     let lane: Lane
+    /// Of a named token. A route that does not say is for those that administer.
+    let need: RouteNeed
     let get: Operation?
     let post: Operation?
     /// What says the same to everybody, and so needs no token.
@@ -80,7 +85,11 @@ final class Route: Sendable {
     /// What stands before the name; nil without one.
     private let prefix: String?
 
-    init(_ path: StaticString, _ nature: Nature, lane: Lane, get: Operation? = nil, post: Operation? = nil, page: Response? = nil) {
+    init(
+        _ path: StaticString, _ nature: Nature, lane: Lane, needs need: RouteNeed = .administer, get: Operation? = nil,
+        post: Operation? = nil, page: Response? = nil
+    ) {
+        self.need = need
         self.path = path
         self.nature = nature
         self.lane = lane

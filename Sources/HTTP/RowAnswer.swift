@@ -89,7 +89,8 @@ final class RowAnswer: RowSink, @unchecked Sendable {
 
     /// The statement did not get as far as its first row.
     private func refusal(_ error: StoreError) -> Response {
-        switch error {
+        if error.isForbidden { return .error(403, error.description) }
+        return switch error {
         // What SQLite says about the statement itself, before it ran.
         case .sqlite, .notReadOnly, .statementRefused: .error(error.isFatal || error.isOutOfSpace ? 500 : 400, error.description)
         case .busy, .closed: .error(503, error.description)

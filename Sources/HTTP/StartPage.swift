@@ -22,7 +22,7 @@ enum StartPage {
         <p><a href="cluster">The cluster at a glance</a>: hosts, lag, tables and problems.</p>
         <form id="ask">
         <label>A query <textarea id="sql" rows="3" spellcheck="false">SELECT * FROM __patina_members</textarea></label>
-        <label id="secret" hidden>Token (api.authorization) <input id="token" type="password" autocomplete="off"></label>
+        <label id="secret" hidden>Token <input id="token" type="password" autocomplete="off"></label>
         <button>Run</button><span id="note" role="status"></span>
         </form>
         <table id="rows"></table>
@@ -57,7 +57,7 @@ enum StartPage {
             let count = 0;
             const lines = await answer.text();
             for (const line of lines.split("\n").filter(Boolean)) {
-              const part = answer.ok ? JSON.parse(line) : { error: lines };
+              const part = answer.ok || line.startsWith("{") ? JSON.parse(line) : { error: lines };
               if (part.columns) element("rows").append(row(part.columns, "th"));
               if (part.row && ++count <= shown) element("rows").append(row(part.row[1].map(text)));
               if (part.eoq) note.textContent = `${count} rows${count > shown ? `, the first ${shown} are shown` : ""}`;

@@ -62,14 +62,15 @@ extension APIHandler {
         return .json(200, JSONValue.object(members).json())
     }
 
-    func tableStatsReply(_ request: TableStatsRequest) async -> Response {
+    func tableStatsReply(_ request: TableStatsRequest, from node: any AgentBackend) async -> Response {
         var total: Int64 = 0
         var invalid: [String] = []
         do throws(StoreError) {
             for table in request.tables {
-                if let count = try await rowCount(of: table) { total += count } else { invalid.append(table) }
+                if let count = try await rowCount(of: table, at: node) { total += count } else { invalid.append(table) }
             }
         } catch {
+            if error.isForbidden { return .error(403, error.description) }
             return .json(500, tableStats(total: 0, invalid: invalid))
         }
         return .json(200, tableStats(total: total, invalid: invalid))
@@ -80,18 +81,20 @@ extension APIHandler {
     }
 
     /// Nil when there is no such table.
-    private func rowCount(of table: String) async throws(StoreError) -> Int64? {
+    private func rowCount(of table: String, at node: any AgentBackend) async throws(StoreError) -> Int64? {
         guard try await hasTable(table) else { return nil }
-        guard case .integer(let count) = try await first(Statement("SELECT count(*) FROM \(quoted(table))")) else { return nil }
+        guard case .integer(let count) = try await first(Statement("SELECT count(*) FROM \(quoted(table))"), at: node) else { return nil }
         return count
     }
 
+    /// Whatever the rights: to be asked only of names that the caller may know.
     func hasTable(_ name: String) async throws(StoreError) -> Bool {
-        try await first(Statement("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?1", .positional([.text(name)]))) != nil
+        let question = Statement("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?1", .positional([.text(name)]))
+        return try await first(question, at: backend) != nil
     }
 
-    private func first(_ statement: Statement) async throws(StoreError) -> Value? {
-        let rows = try await backend.query(statement, timeout: limits.queryTimeout)
+    private func first(_ statement: Statement, at node: any AgentBackend) async throws(StoreError) -> Value? {
+        let rows = try await node.query(statement, timeout: limits.queryTimeout)
         var found: Value?
         while let batch = try await rows.next() { found = found ?? batch.first?.first }
         return found

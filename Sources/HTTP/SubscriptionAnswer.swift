@@ -218,6 +218,6 @@ extension Response {
             case .storage: 500
             }
         let body = JSONValue.members(("error", .string(refusal.description))).json() + [UInt8(ascii: "\n")]
-        return Response(status: status, contentType: "application/json", body: body)
+        return Response(status: refusal.isForbidden ? 403 : status, contentType: "application/json", body: body)
     }
 }

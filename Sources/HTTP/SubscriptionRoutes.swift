@@ -30,7 +30,7 @@ extension APIHandler {
         }
         let answer = SubscriptionAnswer(
             to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat)
-        exchange.onGone(backend.subscribe(request, into: answer))
+        exchange.onGone(node(for: call).subscribe(request, into: answer))
     }
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
@@ -69,6 +69,10 @@ extension APIHandler {
         let (query, exchange) = (call.query, call.exchange)
         let (last, heartbeat) = (try query.unsigned("after"), try Heartbeat(query))
         let tables = Set((query.text("tables") ?? "").split(separator: ",").map(String.init))
+        if let rights = call.bearer?.rights, let refusal = RouteNeed.follow.refusal(of: rights, tables: tables.sorted()) {
+            return exchange.respond(refusal)
+        }
+        let backend = node(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
         let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat)
         Task {
@@ -86,6 +90,6 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(backend.follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
+        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
     }
 }

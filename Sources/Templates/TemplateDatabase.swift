@@ -29,6 +29,8 @@ final class PlainDatabase: TemplateDatabase {
 extension TemplateFault {
     init(_ error: AgentClientError) {
         switch error {
+        case .refused(_, 401, _):
+            self.init("the agent demands a token, and knows none that it was shown: see --token-file, or token_name under [[template]]")
         case .refused(_, let status, let reason) where status < 500: self.init(reason)
         case .lost(_, let reason): self.init(reason)
         default: self.init(error.description, isTemporary: error.isTemporary)

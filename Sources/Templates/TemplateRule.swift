@@ -8,6 +8,8 @@ public struct TemplateRule: Hashable, Sendable {
     /// A program and its arguments; empty: nothing is run.
     public var command: [String] = []
     public var limits = ScriptLimits.templates
+    /// Of a template that an agent keeps: the named token whose rights it has; nil: it may read everything.
+    package var tokenName: String?
     public static let limitNames = ScriptLimits.names
 
     public init(source: String, destination: String, command: String? = nil) throws(TemplateFault) {

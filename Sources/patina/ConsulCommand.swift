@@ -19,6 +19,7 @@ struct ConsulSync: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
 
     func run() async throws {
         let configuration = try global.configuration()
@@ -31,7 +32,9 @@ struct ConsulSync: ParsableCommand {
         CommandLog.consul.write(.info, "Setting up corrosion for consul sync")
         let bridge: ConsulBridge
         do {
-            bridge = try configuration.consulBridge(try global.client()) { Dialect.current == .corrosion ? Self.log($0) : Self.say($0) }
+            bridge = try configuration.consulBridge(try global.client(shown)) {
+                Dialect.current == .corrosion ? Self.log($0) : Self.say($0)
+            }
         } catch let error as AgentError {
             throw Failure("\(error)")
         }

@@ -13,6 +13,7 @@ struct FeedCommand: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
 
     @Option(help: ArgumentHelp("Begin behind the change of this id, not with the present.", valueName: "id"))
     var after: UInt64?
@@ -25,7 +26,7 @@ struct FeedCommand: ParsableCommand {
     private static let columns = ["id", "commit", "table", "type", "key", "old", "new", "actor", "version"]
 
     func run() throws {
-        let client = try global.client()
+        let client = try global.client(shown)
         // A table would wait for rows that may never come, so a terminal gets JSON too.
         var printer = format.csv ? RowPrinter(.csv, columns: Self.columns) : nil
         var last = after
@@ -45,6 +46,8 @@ struct FeedCommand: ParsableCommand {
                 }
             } catch AgentClientError.lost(_, let reason) {
                 throw Failure(reason)
+            } catch AgentClientError.refused(let request, 401, let reason) {
+                throw Failure(.refused(request: request, status: 401, reason: reason))
             } catch AgentClientError.refused(_, let status, let reason) where status < 500 {
                 throw Failure(reason)
             } catch {

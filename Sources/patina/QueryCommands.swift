@@ -16,6 +16,7 @@ struct Query: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var statement: StatementOptions
 
     @Flag(help: "Print the names of the columns first.")
@@ -24,7 +25,7 @@ struct Query: ParsableCommand {
     @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
-        let client = try global.client()
+        let client = try global.client(shown)
         let clock = ContinuousClock()
         let began = clock.now
         do {
@@ -60,11 +61,12 @@ struct Execute: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var statement: StatementOptions
     @OptionGroup(isInUsage: false) var format: FormatOptions
 
     func run() throws {
-        let client = try global.client()
+        let client = try global.client(shown)
         let clock = ContinuousClock()
         let began = clock.now
         let reply: TransactionReply
@@ -145,12 +147,20 @@ struct StatementOptions: ParsableArguments {
 
 extension GlobalOptions {
     /// A client of the agent that is meant. The configuration is read when it says where the agent is, or how it is to be spoken to.
-    func client() throws -> AgentClient {
+    func client(_ shown: ShownTokenOptions? = nil) throws -> AgentClient {
+        let token = try shown?.value()
         do {
             if let apiAddr {
-                return try apiAddr.client(beside: (try? AgentConfiguration.load(file: configurationPath, for: .command))?.api)
+                let api = (try? AgentConfiguration.load(file: configurationPath, for: .command))?.api
+                return try token == nil ? apiAddr.client(beside: api) : apiAddr.client(api, token: token)
             }
-            return try configuration().api.client()
+            var api = try configuration().api
+            // Where there is one token only, that of the environment is meant for another agent.
+            if api.tokensFile != nil, let given = Environment.variables[Environment.tokenVariable], !given.isEmpty {
+                api.bearerToken = try ShownToken.checked(given, of: Environment.tokenVariable)
+            }
+            api.bearerToken = token ?? api.bearerToken
+            return try api.client()
         } catch let error as AgentError {
             throw Failure("\(error)")
         }
@@ -164,7 +174,8 @@ extension Failure {
         case .refused(let request, 401, _):
             self.init(
                 "\(request): 401, the agent demands a token. That of the configuration (api.authorization) is shown to the "
-                    + "configuration's agent only; \(Environment.tokenVariable) in the environment is shown to every one")
+                    + "configuration's agent only; \(Environment.tokenVariable) in the environment is shown to every one, as is that of "
+                    + "--token-file. Where the agent has named tokens, `patina token create` makes one")
         case .refused(_, _, let reason) where !reason.isEmpty: self.init(reason)
         default: self.init("\(error)")
         }

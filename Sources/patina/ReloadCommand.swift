@@ -3,7 +3,8 @@ import PatinaCommandLine
 
 struct Reload: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reload", abstract: "Makes the agent on this host read its schema files, certificates and external address again.",
+        commandName: "reload",
+        abstract: "Makes the agent on this host read its schema files, tokens, certificates and external address again.",
         discussion: """
             Tables, columns and indexes that are new are created. A column that is gone or different, and a table that DROP TABLE IF \
             EXISTS names, is an error unless destructive changes are allowed: here, or by db.allow_destructive_schema in the \

@@ -175,6 +175,7 @@ struct ServiceList: ParsableCommand {
         discussion: "One instance a line: name, health, host, address, port and tags.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var format: FormatOptions
 
     @Argument(help: ArgumentHelp("Only those of these names.", valueName: "name"))
@@ -195,7 +196,7 @@ struct ServiceList: ParsableCommand {
     func run() throws {
         do {
             let wanted = JSONValue.array(names.map { .string($0) }).json()
-            let rows = try global.client().rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
+            let rows = try global.client(shown).rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
             var printer = format.form.map { RowPrinter($0, columns: ["name", "health", "host", "address", "port", "tags"]) }
             defer { printer?.finish() }
             while let row = try rows.next() {

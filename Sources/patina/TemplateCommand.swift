@@ -17,6 +17,7 @@ struct TemplateCommand: ParsableCommand {
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
+    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
 
     @Argument(help: ArgumentHelp("What to render, where to, and what to run then.", valueName: "template"))
     var templates: [String] = []
@@ -50,7 +51,7 @@ struct TemplateCommand: ParsableCommand {
         if rules.isEmpty { return }
         if check { return try each(rules) { rule throws(TemplateFault) in try rule.check() } }
         for sentence in TemplateRule.sharedDestinations(of: rules) { Output.error("warning: \(sentence)") }
-        let client = try global.client()
+        let client = try global.client(shown)
         // Whoever reads from a destination may end.
         signal(SIGPIPE, SIG_IGN)
         let print = { (line: String) in Output.line(line) }

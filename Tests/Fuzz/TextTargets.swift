@@ -9,6 +9,10 @@ import PatinaTOML
 let textTargets = [
     textTarget("toml") { _ = try? TOMLParser.parse($0) },
     textTarget("configuration") { _ = try? AgentConfiguration.parse($0, file: "config.toml") },
+    textTarget("tokens") { text in
+        guard let list = try? TokenList(text, file: "tokens.toml"), let first = list.tokens.first else { return }
+        precondition((try? list.removing(first.name))?.tokens == Array(list.tokens.dropFirst()), "another token was revoked")
+    },
     textTarget("scenarios") { _ = try? Scenario.parse($0, file: "scenario.toml") },
     textTarget("schema") { _ = try? SchemaCheck([SchemaFile(path: "schema.sql", text: $0)]) },
     Target(name: "services") { bytes in

@@ -17,6 +17,7 @@ COMMANDS = [
     ["tls", "ca", "generate"],
     ["tls", "server"], ["tls", "server", "generate"], ["tls", "client"], ["tls", "client", "generate"], ["sim"], ["sim", "run"], ["dev"],
     ["dev", "cluster"], ["dev", "demo"], ["table"], ["table", "pause"], ["table", "resume"], ["table", "list"],
+    ["token"], ["token", "create"], ["token", "list"], ["token", "revoke"],
     ["init"], ["init", "cluster"], ["init", "invite"], ["init", "join"], ["init", "renew"],
     ["status"],
 ]

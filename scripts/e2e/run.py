@@ -68,6 +68,7 @@ import sql_functions  # noqa: E402
 import stand_ins  # noqa: E402
 import subscriptions  # noqa: E402
 import templates  # noqa: E402
+import tokens  # noqa: E402
 import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
@@ -77,6 +78,7 @@ MODULES = [
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     metrics,
+    tokens,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
     library_forms,

@@ -24,6 +24,7 @@ struct AdminService: Sendable {
     var asksForPlumtree = false
     var certificates: CertificateKeeper?
     var configuration: ConfigurationReload?
+    var tokens: TokenKeeper?
 
     func answer(_ command: AdminCommand, in dialect: Dialect) async -> [AdminResponse] {
         let frames = await carryOut(command, in: dialect)
@@ -36,8 +37,10 @@ struct AdminService: Sendable {
         case .ping, .speak: return [.success]
         case .reload(let allowDestructive):
             defer { configuration?.finish() }
-            let notes = await configuration?.apply() ?? []
-            let frames = await notes + reloadCertificates(reload(allowDestructive: allowDestructive || allowDestructiveSchema))
+            let frames = await reloadTokens {
+                let notes = await configuration?.apply() ?? []
+                return await notes + reloadCertificates(reload(allowDestructive: allowDestructive || allowDestructiveSchema))
+            }
             return conclude(frames, in: dialect, corrosion: "schema reload finished")
         case .members: return await members(in: dialect)
         case .membershipStates: return await membershipStates(in: dialect)

@@ -45,14 +45,15 @@ public final class AdminSocket: Sendable {
         path: String, backend: any AgentBackend, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
         allowDestructiveSchema: Bool = false, cluster: UInt16, member: UInt16? = nil, asksForPlumtree: Bool = false,
-        certificates: CertificateKeeper? = nil, configuration: ConfigurationReload? = nil, logger: Logger
+        certificates: CertificateKeeper? = nil, configuration: ConfigurationReload? = nil, tokens: TokenKeeper? = nil, logger: Logger
     ) {
         self.path = path
         snapshots = databasePath.map { AdminSnapshots(database: $0) }
         self.logger = logger
         service = AdminService(
             backend: backend, registry: registry, log: log, schemaPaths: schemaPaths, allowDestructiveSchema: allowDestructiveSchema,
-            cluster: cluster, member: member, asksForPlumtree: asksForPlumtree, certificates: certificates, configuration: configuration)
+            cluster: cluster, member: member, asksForPlumtree: asksForPlumtree, certificates: certificates, configuration: configuration,
+            tokens: tokens)
     }
 
     /// Does what a command asks for, for the agent itself.
@@ -181,6 +182,10 @@ public final class AdminSocket: Sendable {
         func refuse(_ reason: String) throws { try connection.send(AdminResponse.failure(reason).json()) }
         do {
             while let frame = try connection.receive() {
+                if TokenReload.isAsked(by: frame) {
+                    for response in service.reloadTokensAlone() { try connection.send(response.json()) }
+                    continue
+                }
                 let command: AdminCommand
                 do throws(AdminCommand.Malformed) {
                     command = try AdminCommand(json: frame)

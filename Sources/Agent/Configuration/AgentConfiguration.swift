@@ -86,6 +86,8 @@ public struct AgentConfiguration: Sendable {
         public var endpointName: String?
         /// Demanded of every request when set.
         public var bearerToken: String?
+        /// Of named tokens. With it a token is demanded of every request: one of them, or `bearerToken`.
+        package var tokensFile: String?
         /// Bytes of one request body.
         public var maximumBodyBytes = usualBodyBytes
         static let usualBodyBytes = 64 * 1_024 * 1_024

@@ -10,7 +10,7 @@ enum GuardKeys {
 
     /// Tables of which every unknown key counts.
     private static let tables = ["api.authorization", "api.tls", "api.consul", "gossip.tls"]
-    private static let keys = tables + ["gossip.plaintext", "gossip.bind_addr", "api.bind_addr"]
+    private static let keys = tables + ["gossip.plaintext", "gossip.bind_addr", "api.bind_addr", "api.tokens_file", "template.token_name"]
     /// Sections in which a key with one of the words below is taken for a guard.
     private static let sections = ["api", "gossip"]
     /// What names of guards have in them, whoever thought them up, and what is meant where nothing is nearer.
@@ -37,6 +37,12 @@ enum GuardKeys {
             return known.map { "did you mean \($0)?" } ?? "[\(parent)] has \(children(of: parent).joined(separator: ", "))"
         }
         if let near, keys.contains(near) { return "did you mean \(near)?" }
+        if parent == "template", name.contains("token") { return "did you mean template.token_name?" }
+        // Wherever it stands: a line that is appended to a file is in whatever section comes last.
+        let isOfTokens = name.hasPrefix("token") && (name.hasSuffix("file") || name.hasSuffix("path"))
+        if ["api", ""].contains(parent) && (isOfTokens || name == "tokens") || name == "tokens_file" {
+            return "did you mean api.tokens_file?"
+        }
         guard path.count > 1 else { return section(meantBy: name, value) }
         // Such a name says enough here, and nothing in a table of its own: `[api.limits] key = "ip"`.
         let isKey = name.hasSuffix("key")

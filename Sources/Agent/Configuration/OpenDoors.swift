@@ -9,14 +9,17 @@ extension AgentConfiguration {
     /// Doors that others reach, and that ask for nothing or for less than the HTTP API does: a sentence each that says what to add.
     var openDoors: [String] {
         var sentences: [String] = []
-        if api.bearerToken == nil, api.tls?.verifiesClients != true, let bind = api.bind.first(where: { !$0.isLoopback }) {
+        if api.bearerToken == nil, api.tokensFile == nil, api.tls?.verifiesClients != true,
+            let bind = api.bind.first(where: { !$0.isLoopback })
+        {
             sentences.append(
                 "the HTTP API at \(bind) asks for nothing: whoever reaches it may read and write everything. "
                     + "Add authorization = { bearer-token = \"a long random text\" } under [api], or bind it to 127.0.0.1")
         }
         guard let consul = services.consul else { return sentences }
         if consulToken == nil {
-            guard !consul.isLoopback else { return sentences }
+            let demandsNamed = api.tokensFile != nil && !services.isConsulAnonymous
+            guard !consul.isLoopback, !demandsNamed else { return sentences }
             sentences.append(
                 "Consul's API at \(consul) asks for nothing: whoever reaches it may register and remove services for every host. "
                     + "Add token = \"a long random text\" under [api.consul], or bind it to 127.0.0.1")

@@ -129,6 +129,11 @@ public enum Settings {
             new.api.bearerToken = token
         },
         Setting(
+            "api.tokens_file", ours: true, "\"/etc/patina/tokens.toml\"", fallback: "none",
+            "[named tokens](tokens.md) with rights by table, beside that of `authorization` or alone: every request has to show one. The "
+                + "file is read again by `patina reload`"
+        ) { (reader, key, new) throws(ConfigurationError) in new.api.tokensFile = try reader.string(key) },
+        Setting(
             "api.endpoint_name", "\"a name\"", fallback: "none", "a request that names another endpoint is answered with 421"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.endpointName = try reader.string(key) },
         Setting(
@@ -255,6 +260,9 @@ public enum Settings {
         Setting(
             "template.command", ours: true, "\"nginx -s reload\"", fallback: "none",
             "runs after each change of the file, without a shell, as the agent's user"),
+        Setting(
+            "template.token_name", ours: true, "\"nginx\"", fallback: "none: it may read everything",
+            "the name of a [token](tokens.md) in `api.tokens_file`, whose rights it has"),
         Setting(
             "template.limits", ours: true, "{ operations = 100000000 }", fallback: "[as documented](templates.md#limits)",
             "what one rendering may cost"),

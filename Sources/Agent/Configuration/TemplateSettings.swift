@@ -16,6 +16,9 @@ extension AgentConfiguration {
             tree["template"] = table
             rules.append(try template(ConfigurationReader(tree: tree, file: reader.file)))
         }
+        guard reader.has("api.tokens_file") || rules.allSatisfy({ $0.tokenName == nil }) else {
+            throw reader.missing("api.tokens_file", example: "tokens_file = \"/etc/patina/tokens.toml\" (template.token_name needs it)")
+        }
         return rules
     }
 
@@ -33,6 +36,8 @@ extension AgentConfiguration {
         } catch {
             throw reader.invalid("template.command", .string(command ?? ""), "a command line whose quotes are closed")
         }
+        rule.tokenName = try reader.string("template.token_name")
+        if let reason = rule.tokenName.flatMap(NamedToken.mistake(inName:)) { throw reader.unusable("template.token_name", reason) }
         guard case .table(let limits)? = reader.tree[["template", "limits"]] else { return rule }
         for entry in limits.entries {
             let key = "template.limits.\(entry.key)"

@@ -31,12 +31,15 @@ struct AgentDoors: Sendable {
     private let services: Task<Void, Never>
     private let certificates: CertificateKeeper
 
+    var tokens: TokenKeeper? { house.tokens }
+
     /// - Throws: `AgentError` that names what cannot be listened on, or read; nothing is left open then.
     ///
     /// - Parameter file: the configuration's, to be read again on demand; nil: there is none.
     static func open(
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentDoors {
+        let tokens = try TokenKeeper.open(configuration)
         let identity = try identity(configuration.api.tls)
         let certificates = CertificateKeeper(
             identity, configuration.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")
@@ -52,7 +55,7 @@ struct AgentDoors: Sendable {
             schemaPaths: configuration.database.schemaPaths, allowDestructiveSchema: configuration.database.allowDestructiveSchema,
             cluster: configuration.gossip.cluster, member: configuration.gossip.member,
             asksForPlumtree: configuration.given[["gossip", "broadcast", "plumtree"]] != nil, certificates: certificates,
-            configuration: reload, logger: log.logger(label: "patina.admin"))
+            configuration: reload, tokens: tokens, logger: log.logger(label: "patina.admin"))
         try socket.start()
         let loop: EventLoop
         do {
@@ -64,9 +67,12 @@ struct AgentDoors: Sendable {
         let shut = ShutDoors()
         let house = House(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
-            overseer: Overseer(backend: node, certificates: { certificates.inUse }), registry: registry,
+            overseer: Overseer(backend: node, certificates: { certificates.inUse }), tokens: tokens, registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut)
-        node.countAmongTroubles { certificates.symptoms + (registry.problems.withLock { $0 } + shut.problems).map { Symptom(.other, $0) } }
+        node.countAmongTroubles {
+            certificates.symptoms
+                + (registry.problems.withLock { $0 } + shut.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
+        }
         var doors: [any Door] = []
         do throws(AgentError) {
             for kind in kinds {
@@ -98,7 +104,7 @@ struct AgentDoors: Sendable {
         }
     }
 
-    /// Reads the configuration, the schema files and the certificates again, as `patina reload` does, and logs what came of it.
+    /// Reads the configuration, the tokens, the schema files and the certificates again, as `patina reload` does, and logs what came of it.
     func reload(_ logger: Logger) async {
         for response in await socket.perform(.reload(allowDestructive: false)) {
             switch response {

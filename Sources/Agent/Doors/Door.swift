@@ -32,6 +32,8 @@ struct House: Sendable {
     let identity: ServerIdentity?
     /// Makes the view of the cluster.
     let overseer: Overseer
+    /// Nil: there are no named ones.
+    let tokens: TokenKeeper?
     /// The services of this host, and those of all.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue

@@ -47,6 +47,7 @@ struct HTTPDoor: Door {
         settings.identity = identity
         settings.endpointName = api.endpointName
         settings.bearerToken = api.bearerToken
+        settings.tokens = house.tokens
         settings.allowedOrigins = api.allowedOrigins
         settings.writingOrigins = api.writingOrigins ?? []
         settings.allowedHosts = api.allowedHosts

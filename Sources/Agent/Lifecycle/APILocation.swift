@@ -65,7 +65,8 @@ public enum APILocation: Hashable, Sendable {
         }
     }
 
-    private func client(_ api: AgentConfiguration.API?, token: String?) throws(AgentError) -> AgentClient {
+    /// With this token, whatever the configuration and the environment have.
+    package func client(_ api: AgentConfiguration.API?, token: String?) throws(AgentError) -> AgentClient {
         switch self {
         case .address(let address): return AgentClient(.plain(address), bearerToken: token)
         case .unix(let path): return AgentClient(.unix(path: path), bearerToken: token)

@@ -7,11 +7,15 @@ struct AgentTemplates: Sendable {
 
     /// - Throws: `AgentError` when the agent's own API cannot be used with this configuration.
     static func start(
-        _ configuration: AgentConfiguration, _ addresses: Agent.Addresses, _ logger: Logger
+        _ configuration: AgentConfiguration, _ addresses: Agent.Addresses, _ tokens: TokenKeeper?, _ logger: Logger
     ) throws(AgentError) -> AgentTemplates {
         guard !configuration.templates.isEmpty else { return AgentTemplates(workers: []) }
-        let client = try configuration.api.client(at: addresses)
-        let workers = configuration.templates.map { rule in
+        let clients = try configuration.templates.map { (rule) throws(AgentError) in
+            var api = configuration.api
+            if let name = rule.tokenName { api.bearerToken = tokens?.ownToken(as: name) }
+            return try api.client(at: addresses)
+        }
+        let workers = zip(configuration.templates, clients).map { rule, client in
             TemplateWorker(rule, client: client) { event in
                 switch event {
                 case .written(let path, let bytes): logger.info("template rendered", metadata: ["path": "\(path)", "bytes": "\(bytes)"])

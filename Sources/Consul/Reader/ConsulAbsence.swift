@@ -15,7 +15,7 @@ enum ConsulAbsence {
         ("agent/join/", agent), ("agent/force-leave/", agent), ("agent/leave", agent), ("agent/reload", agent), ("agent/metrics", agent),
         ("agent/metrics/", agent), ("agent/monitor", agent), ("agent/host", agent), ("agent/version", agent), ("internal/", servers),
     ]
-    private static let accessRules = "Patina has no rules of access: one token opens everything (api.consul.token)"
+    private static let accessRules = "Patina has no rules of access here: `patina token create` makes tokens, see docs/tokens.md"
     private static let mesh = "Patina has no service mesh"
     private static let servers = "Patina has no servers to operate: every host is alike"
     private static let agent = "Patina's agents are looked after with the command patina, not over this API"

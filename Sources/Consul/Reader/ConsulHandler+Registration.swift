@@ -6,10 +6,14 @@ import PatinaWeb
 /// Programs that register themselves at the Consul agent of their host do so here.
 extension ConsulHandler {
     /// Carries a change out, and says how it went.
-    func perform(_ action: ConsulAction, _ request: Request, _ exchange: Exchange) {
+    func perform(_ action: ConsulAction, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?) {
         Task {
             do {
-                try await perform(action, request)
+                if token != nil {
+                    try await ServiceCaller.writing(for: caller) { try await perform(action, request) }
+                } else {
+                    try await perform(action, request)
+                }
                 let isConfirmed = Self.isConfirmed(action)
                 exchange.respond(
                     Self.response(200, contentType: isConfirmed ? "application/json" : nil, isConfirmed ? Array("true".utf8) : []))

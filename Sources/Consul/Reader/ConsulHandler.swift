@@ -16,6 +16,8 @@ struct ConsulHandler: WebHandler {
     let loop: EventLoop
     /// Demanded of every request when set.
     let token: String?
+    /// Knows the named tokens that do in its place.
+    let callers: (@Sendable (String) -> ServiceCaller?)?
     let bodies: BodyStore
     let room: AnswerRoom
 
@@ -58,7 +60,10 @@ struct ConsulHandler: WebHandler {
 
     private func judge(_ head: RequestHead, _ method: String, isWanted: Bool) -> Acceptance {
         let allowed = HeaderField("allow", "OPTIONS,\(method)")
-        if isWanted { return isPermitted(head) ? .read(bodyLimit: Self.bodyLimit) : .refuse(Self.text(Refusal(403, "ACL not found"))) }
+        if isWanted {
+            do throws(Refusal) { _ = try admit(head) } catch { return .refuse(Self.text(error)) }
+            return .read(bodyLimit: Self.bodyLimit)
+        }
         if head.method == .options { return .refuse(Self.response(200, fields: [allowed])) }
         return .refuse(Self.text(Refusal(405, "method \(head.methodName) not allowed"), fields: [allowed]))
     }
@@ -74,25 +79,35 @@ struct ConsulHandler: WebHandler {
         return Response(status: 404, contentType: "text/plain; charset=utf-8", body: Array("Invalid URL path: \(reason)\n".utf8))
     }
 
-    /// Whoever shows the token, in one of the places where Consul's clients have it.
-    private func isPermitted(_ head: RequestHead) -> Bool {
-        guard let token else { return true }
+    /// Lets in whoever shows a token, in one of the places where Consul's clients have it.
+    ///
+    /// - Returns: the bearer of a named one; nil for whoever may do everything.
+    private func admit(_ head: RequestHead) throws(Refusal) -> ServiceCaller? {
+        guard let token else { return nil }
         let shown =
             QueryPairs(head.query)["token"] ?? head.value(of: "x-consul-token")
             ?? head.authorization.lazy.compactMap { text -> String? in
                 let parts = text.split(separator: " ", maxSplits: 1)
                 return parts.count == 2 && parts[0].lowercased() == "bearer" ? String(parts[1]) : nil
             }.first
-        guard let shown, shown.utf8.count == token.utf8.count else { return false }
         // Takes as long wherever the first difference is.
-        return zip(shown.utf8, token.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+        if let shown, shown.utf8.count == token.utf8.count, zip(shown.utf8, token.utf8).reduce(0, { $0 | ($1.0 ^ $1.1) }) == 0 {
+            return nil
+        }
+        guard let shown, let caller = callers?(shown) else { throw Refusal(403, "ACL not found") }
+        if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
+        return caller
     }
 
     // MARK: The request
 
     func answer(_ request: Request, _ exchange: Exchange) {
         let path = QueryPairs.decoded(request.head.path[...])
-        if let action = ConsulAction(path) { return perform(action, request, exchange) }
+        // Once more: a named token may have been revoked while the body came.
+        let caller: ServiceCaller?
+        do throws(Refusal) { caller = callers == nil ? nil : try admit(request.head) } catch { return exchange.respond(Self.text(error)) }
+        if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
+        let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }
         do throws(Refusal) {
             let wanted = try ConsulRequest(request.head)

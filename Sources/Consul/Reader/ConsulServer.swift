@@ -16,15 +16,25 @@ public final class ConsulServer: Sendable {
     ///   - names: what clients may call it by over loopback; nil: any name is right.
     ///   - answerBytes: that long answers may take together, of those that are kept for the next one who asks half as many.
     ///   - loop: serves the connections, and must outlive the server.
-    public init(
+    public convenience init(
         _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, token: String?,
         names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
+    ) {
+        self.init(
+            catalogue, registry, host: host, datacenter: datacenter, token: token, callers: nil, names: names, answerBytes: answerBytes,
+            loop: loop, logger: logger)
+    }
+
+    /// - Parameter callers: knows the named tokens that do in the place of `token`; must not wait.
+    package init(
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, token: String?,
+        callers: (@Sendable (String) -> ServiceCaller?)?, names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
         let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given)
         server = WebServer(
             handler: ConsulHandler(
-                reader: reader, registry: registry, loop: loop, token: token, bodies: BodyStore(limit: answerBytes / 2),
-                room: AnswerRoom(limit: answerBytes)), names: names, loop: loop, logger: logger)
+                reader: reader, registry: registry, loop: loop, token: token, callers: callers,
+                bodies: BodyStore(limit: answerBytes / 2), room: AnswerRoom(limit: answerBytes)), names: names, loop: loop, logger: logger)
     }
 
     /// Listens, and serves until `shutdown`. To be called once.

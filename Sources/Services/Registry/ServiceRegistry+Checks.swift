@@ -32,7 +32,9 @@ extension ServiceRegistry {
         if checkIDs[service]?.isEmpty == true { checkIDs[service] = nil }
     }
 
-    func run(_ id: String) {
+    func run(_ id: String) { ServiceCaller.leavingBehind { startTask(of: id) } }
+
+    private func startTask(of id: String) {
         guard let check = checks[id]?.definition, !isEnding else { return }
         let count = checks.count
         checks[id]?.task = Task { [weak self, probe] in

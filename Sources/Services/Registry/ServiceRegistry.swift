@@ -106,7 +106,7 @@ public actor ServiceRegistry {
 
     /// Returns once what was registered before is known.
     func open() async {
-        let opening = opening ?? Task { await load() }
+        let opening = opening ?? ServiceCaller.leavingBehind { Task { await load() } }
         self.opening = opening
         await opening.value
     }
@@ -342,12 +342,12 @@ public actor ServiceRegistry {
     func write(_ statements: [Statement]) async throws(RegistryFault) {
         do throws(StoreError) {
             do throws(StoreError) {
-                _ = try await backend.transact(statements, timeout: .seconds(30))
+                _ = try await writingBackend.transact(statements, timeout: .seconds(30))
             } catch {
                 // Where no door of services stands open, the first service needs them.
                 guard ServiceTables.isMissing(error) else { throw error }
                 _ = try await ServiceTables.provide(backend)
-                _ = try await backend.transact(statements, timeout: .seconds(30))
+                _ = try await writingBackend.transact(statements, timeout: .seconds(30))
             }
         } catch {
             throw RegistryFault("\(error)", .failed)

@@ -1,0 +1,68 @@
+import PatinaAccess
+import PatinaIO
+import PatinaJSON
+import PatinaStore
+import PatinaTOML
+
+/// The rights of a token as the command line takes and prints them.
+package struct TokenGrant: Sendable {
+    package let name: String
+    package let tables: [(right: String, names: [String])]
+    package let administers: Bool
+
+    /// Each text may have several tables, with commas.
+    package init(_ name: String, read: [String], write: [String], follow: [String], administers: Bool) {
+        func names(_ texts: [String]) -> [String] {
+            texts.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map { String($0.drop { $0 == " " }) }
+        }
+        self.name = name
+        tables = [("read", names(read)), ("write", names(write)), ("follow", names(follow))]
+        self.administers = administers
+    }
+
+    init(_ rights: Rights) { (name, tables, administers) = (rights.name, rights.tableRights.map { ($0, $1) }, rights.administers) }
+
+    /// What is wrong with it; nil when nothing is. One without any right is good for the health of a node.
+    package var mistake: String? {
+        NamedToken.mistake(inName: name)
+            ?? tables.compactMap { list in NamedToken.mistake(inTables: list.names).map { "--\(list.right): \($0)" } }.first
+    }
+
+    var rights: Rights {
+        var rights = Rights(name: name)
+        let lists = tables.map { Rights.Tables(listing: $0.names) }
+        (rights.read, rights.write, rights.follow, rights.administers) = (lists[0], lists[1], lists[2], administers)
+        return rights
+    }
+
+    package var members: [JSONValue.Member] {
+        let lists = rights.tableRights.map { JSONValue.Member($0.right, .array($0.tables.map { .string($0) })) }
+        return [JSONValue.Member("name", .string(name))] + lists + [JSONValue.Member("administer", .boolean(administers))]
+    }
+}
+
+/// A token that somebody has given to a command.
+package enum ShownToken {
+    private static let fileBytes = 16_384
+
+    /// The one in a file, however it was saved. Blocks.
+    package static func read(_ path: String) throws(TokenFault) -> String {
+        let text: String
+        do { text = try SavedText.decode(try Files.read(path, limit: fileBytes)) } catch {
+            let reason = (error as? SystemError)?.reason ?? "\(error)"
+            throw TokenFault(NamedToken.withoutSecrets("cannot read the token in \(path): \(reason)"))
+        }
+        return try checked(text, of: path)
+    }
+
+    /// Without the white space around it.
+    ///
+    /// - Parameter origin: for the message.
+    package static func checked(_ text: String, of origin: String) throws(TokenFault) -> String {
+        let words = text.split(whereSeparator: \.isWhitespace)
+        guard words.count == 1, words[0].utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
+            throw TokenFault("\(origin) must have one token and nothing else, as `patina token create` has printed it")
+        }
+        return String(words[0])
+    }
+}

@@ -1,0 +1,145 @@
+import PatinaAccess
+import PatinaStore
+import PatinaTOML
+
+/// Why tokens cannot be read or changed: what, where, and what to do. It never shows a secret.
+package struct TokenFault: Error, Hashable, Sendable, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// The text of a file of tokens, and what it says. Nothing in it is passed over: a key that nobody knows may be a right that somebody
+/// believes to have taken away.
+///
+/// ```toml
+/// [token.web]
+/// verifier = "SCRAM-SHA-256$4096:…"
+/// read = ["notes"]
+/// ```
+struct TokenList: Sendable {
+    static let tokenLimit = 1_000
+    private static let keys = ["verifier", "read", "write", "follow", "administer"]
+    private static let heading =
+        "# Named tokens of Patina (api.tokens_file): `patina token create` adds one, `patina reload` reads changes.\n"
+
+    let text: String
+    let tokens: [NamedToken]
+    /// For messages.
+    private let file: String
+
+    init(_ text: String, file: String) throws(TokenFault) {
+        self.text = text
+        self.file = file
+        do throws(Mistake) { tokens = try Self.tokens(in: text) } catch {
+            throw TokenFault("\(file):\(error.line): \(NamedToken.withoutSecrets(error.reason))")
+        }
+    }
+
+    // MARK: Reading
+
+    private struct Mistake: Error {
+        let line: Int
+        let reason: String
+
+        init(_ line: Int, _ reason: String) { (self.line, self.reason) = (line, reason) }
+    }
+
+    private static func tokens(in text: String) throws(Mistake) -> [NamedToken] {
+        let document: TOMLTable
+        do throws(TOMLError) { document = try TOMLParser.parse(text) } catch { throw Mistake(error.line, "not TOML: \(error.reason)") }
+        var tokens: [NamedToken] = []
+        for section in document.entries {
+            guard section.key == "token", case .table(let table) = section.value else {
+                throw Mistake(section.line, "nobody knows \(section.key) as it stands here: each token is a table [token.NAME]")
+            }
+            guard table.entries.count <= tokenLimit else { throw Mistake(section.line, "there are more than \(tokenLimit) tokens") }
+            for entry in table.entries { tokens.append(try token(entry)) }
+        }
+        return tokens
+    }
+
+    private static func token(_ entry: TOMLTable.Entry) throws(Mistake) -> NamedToken {
+        if let reason = NamedToken.mistake(inName: entry.key) { throw Mistake(entry.line, reason) }
+        guard case .table(let table) = entry.value else { throw Mistake(entry.line, "\(entry.key) must stand in a table [token.NAME]") }
+        var rights = Rights(name: entry.key)
+        var verifier: (value: ScramVerifier?, line: Int)?
+        for field in table.entries {
+            switch (field.key, field.value) {
+            case ("verifier", .string(let text)): verifier = (ScramVerifier(text), field.line)
+            case ("verifier", _): verifier = (nil, field.line)
+            case ("read", _): rights.read = try tables(field)
+            case ("write", _): rights.write = try tables(field)
+            case ("follow", _): rights.follow = try tables(field)
+            case ("administer", .boolean(let administers)): rights.administers = administers
+            case ("administer", _): throw Mistake(field.line, "administer must be true or false, without quotes")
+            default:
+                let hint = Spelling.nearest(to: field.key, among: keys).map { "did you mean \($0)?" }
+                throw Mistake(field.line, "nobody knows the key \(field.key): \(hint ?? "a token has \(keys.joined(separator: ", "))")")
+            }
+        }
+        let advice = "delete the token here, and make it with `patina token create`"
+        guard let verifier else { throw Mistake(entry.line, "the token \(entry.key) has no verifier: \(advice)") }
+        guard let token = verifier.value.flatMap({ NamedToken(rights, verifier: $0) }) else {
+            let cause = verifier.value == nil ? "is damaged" : "was made by another program"
+            throw Mistake(verifier.line, "the verifier of \(entry.key) \(cause): \(advice)")
+        }
+        return token
+    }
+
+    private static func tables(_ field: TOMLTable.Entry) throws(Mistake) -> Rights.Tables {
+        let values = if case .array(let elements) = field.value { elements } else { [field.value] }
+        var names: [String] = []
+        for value in values {
+            guard case .string(let name) = value else {
+                throw Mistake(field.line, "\(field.key) must name tables, as [\"notes\", \"users\"], or all, as [\"*\"]")
+            }
+            names.append(name)
+        }
+        if let reason = NamedToken.mistake(inTables: names) { throw Mistake(field.line, "\(field.key): \(reason)") }
+        return Rights.Tables(listing: names)
+    }
+
+    // MARK: Changing
+
+    func adding(_ token: NamedToken) throws(TokenFault) -> TokenList {
+        guard !tokens.contains(where: { $0.name == token.name }) else {
+            throw TokenFault("\(file) has a token \(token.name) already: take another name, or revoke that one first")
+        }
+        guard tokens.count < Self.tokenLimit else { throw TokenFault("\(file) has \(Self.tokenLimit) tokens, and takes no more") }
+        let before = text.isEmpty ? Self.heading : text.hasSuffix("\n") ? text : text + "\n"
+        return try having(tokens + [token], preferably: before + Self.table(token))
+    }
+
+    func removing(_ name: String) throws(TokenFault) -> TokenList {
+        guard tokens.contains(where: { $0.name == name }) else {
+            throw TokenFault("\(file) has no token \(NamedToken.withoutSecrets(name)): `patina token list` names those that it has")
+        }
+        var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        let code = lines.map { line in line.prefix { $0 != "#" }.filter { !$0.isWhitespace && $0 != "\"" } }
+        if var first = code.firstIndex(of: "[token.\(name)]") {
+            let next = code[(first + 1)...].firstIndex { $0.hasPrefix("[") } ?? code.count
+            let last = code[..<next].lastIndex { !$0.isEmpty } ?? first
+            // Comments right above it are about it, and the empty line above those has set it off.
+            while first > 1, code[first - 1].isEmpty, !lines[first - 1].isEmpty { first -= 1 }
+            if first > 0, lines[first - 1].isEmpty { first -= 1 }
+            lines.removeSubrange(first...last)
+        }
+        return try having(tokens.filter { $0.name != name }, preferably: lines.joined(separator: "\n"))
+    }
+
+    /// The text keeps what people have written. Where that is in a form in which it then says something else, all is written anew.
+    private func having(_ wanted: [NamedToken], preferably text: String) throws(TokenFault) -> TokenList {
+        if let list = try? TokenList(text, file: file), list.tokens == wanted { return list }
+        return try TokenList(Self.heading + wanted.map(Self.table).joined(), file: file)
+    }
+
+    private static func table(_ token: NamedToken) -> String {
+        var lines = ["", "[token.\(token.name)]", "verifier = \"\(token.verifier)\""]
+        for (right, tables) in token.rights.tableRights where !tables.isEmpty {
+            lines.append("\(right) = [\(tables.map { TOMLText.quote($0) }.joined(separator: ", "))]")
+        }
+        if token.rights.administers { lines.append("administer = true") }
+        return lines.joined(separator: "\n") + "\n"
+    }
+}

@@ -1,0 +1,212 @@
+// Goal: a token is kept as PostgreSQL keeps a password, opens what its file says and no more, and no slip in that file opens anything.
+
+import Foundation
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+import PatinaStore
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import PatinaAgent
+
+@Suite struct TokenTests {
+    private static let token = "web.0123456789abcdef0123456789abcdef0123456789abcdef"
+    /// Made of it with Python's hashlib.
+    private static let verifier =
+        "SCRAM-SHA-256$4096:cGF0aW5hxzgSQdNqPgtdfzW+kKtBaA+x$sYbbA0PMAlYW4I4kreFKr068unTlDm7O10yoOoLzgjQ=:"
+        + "pXZIwo/klGLwspuiJDrngP8sS66Snhz4cgxmUesDUjw="
+    /// Of the example in RFC 7677, by the same.
+    private static let pencil =
+        "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:"
+        + "wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
+    private static let web = "[token.web]\nverifier = \"\(verifier)\"\n"
+
+    private func withKeeper(_ text: String, _ body: (TokenKeeper, _ write: (String) throws -> Void) throws -> Void) async throws {
+        try await withTemporaryDirectory { folder in
+            func write(_ text: String) throws { try Files.write(Array(text.utf8), to: "\(folder)/tokens.toml") }
+            try write(text)
+            try body(try TokenKeeper(TokenFile(path: "\(folder)/tokens.toml")), write)
+        }
+    }
+
+    // MARK: Verifiers
+
+    @Test("verifier: it takes the proof of RFC 7677, and signs as the server there")
+    func standard() throws {
+        let salt = try #require(ScramVerifier.decoded("W22ZaJ0SNY7soEsUEjb6gQ=="))
+        let verifier = ScramVerifier(password: Array("pencil".utf8), salt: salt)
+        let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
+        let message = Array("n=user,r=rOprNGfwEbeRWgbNEkqO,r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,c=biws,r=\(nonce)".utf8)
+        let proof = try #require(ScramVerifier.decoded("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
+        #expect(Digests.hash(zip(proof, Digests.keyed(message, by: verifier.storedKey)).map { $0 ^ $1 }) == verifier.storedKey)
+        #expect(ScramVerifier.encoded(Digests.keyed(message, by: verifier.serverKey)) == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+        #expect(verifier.description == Self.pencil && ScramVerifier(Self.pencil) == verifier)
+        #expect(verifier.accepts(Array("pencil".utf8)) && !verifier.accepts(Array("pencik".utf8)))
+    }
+
+    @Test("verifier: every text that is cut short is none")
+    func cut() {
+        for length in 0..<Self.pencil.count { #expect(ScramVerifier(String(Self.pencil.prefix(length))) == nil) }
+        #expect(ScramVerifier(Self.pencil.replacing("256", with: "512")) == nil)
+    }
+
+    // MARK: The file
+
+    static let mistakes: [(text: String, line: Int, words: String)] = [
+        (web + "raed = ['a']", 3, "did you mean read?"), (web + "expires = 1", 3, "a token has verifier, read"),
+        (web + "administer = 'false'", 3, "true or false"), (web + "read = true", 3, "must name tables"),
+        (web + "write = ['app_*']", 3, "is a pattern"), (web + "follow = 'a,b'", 3, "several names in one"),
+        (web + "read = ['__patina_members']", 3, "the right administer"), (web + "read = ['']", 3, "1 to 255 bytes"),
+        (web + web, 3, "not TOML"), ("[tokens.web]", 1, "[token.NAME]"), ("[[token]]\nname = 'web'", 1, "[token.NAME]"),
+        ("[token.Web]", 1, "no name of a token"), ("[token.web]\nread = '*'", 1, "has no verifier"),
+        ("[token.web]\nverifier = '\(token)'", 2, "is damaged"), ("[token.web]\nverifier = '\(pencil)'", 2, "another program"),
+        (web.replacing("4096", with: "4000000000"), 2, "another program"), ("[token.web]\nverifier = \(token)", 2, "not TOML"),
+        ("[token.'\(token)']", 1, "no name of a token"), (web + "\(token.dropFirst(4)) = 1", 3, "nobody knows the key"),
+    ]
+
+    @Test("file of tokens: a mistake is refused with its line, and no secret is shown (mistake)", arguments: mistakes.indices)
+    func mistake(index: Int) throws {
+        let (text, line, words) = Self.mistakes[index]
+        let message = try #require(#expect(throws: TokenFault.self) { try TokenList(text, file: "t.toml") }).description
+        #expect(message.hasPrefix("t.toml:\(line): ") && message.contains(words) && !message.contains("0123456789abcdef"), "\(message)")
+    }
+
+    @Test("file of tokens: it is read however it was saved")
+    func saved() async throws {
+        let text = (Self.web + "read = ['Notes', 'notes', 'Ä']\n").replacing("\n", with: "\r\n")
+        let wide = text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
+        try await withTemporaryDirectory { folder in
+            let file = TokenFile(path: "\(folder)/t")
+            for bytes in [[0xEF, 0xBB, 0xBF] + Array(text.utf8), [0xFF, 0xFE] + wide, wide] {
+                try Files.write(bytes, to: file.path)
+                #expect(try file.tokens().map(\.rights.read) == [.named(["notes", "Ä"])])
+            }
+            try Files.write(Array("# caf".utf8) + [0xE9], to: file.path)
+            #expect(#expect(throws: TokenFault.self) { try file.tokens() }?.description.contains("Windows-1252") == true)
+            #expect(#expect(throws: TokenFault.self) { try TokenFile(path: folder).tokens() }?.description.contains("no plain") == true)
+        }
+    }
+
+    @Test("file of tokens: adding and removing keep what people have written about the others")
+    func editing() throws {
+        let other = Self.web.replacing("web", with: "other")
+        let list = try TokenList("# Ours\n\n# The site\n\(Self.web)read = [\n  'a',\n]\n\n# Of Ann\n\(other)", file: "t")
+        #expect(try list.removing("web").text == "# Ours\n\n# Of Ann\n\(other)")
+        #expect(try list.adding(NamedToken.make(Rights(name: "new")).kept).removing("new").text == list.text)
+        #expect(throws: TokenFault.self) { try list.adding(list.tokens[0]) }
+        #expect(throws: TokenFault.self) { try list.removing("nobody") }
+        let inline = try TokenList("token = { a = { verifier = '\(Self.verifier)' }, b = { verifier = '\(Self.verifier)' } }", file: "t")
+        #expect(try inline.removing("a").tokens.map(\.name) == ["b"])
+        #expect(try inline.adding(list.tokens[0]).tokens.map(\.name) == ["a", "b", "web"])
+    }
+
+    @Test("file of tokens: damage ends nothing, and what is still read can be changed")
+    func damaged() throws {
+        var random = Random(seed: 38)
+        let original = Array("\(Self.web)read = ['a']\n\n\(Self.web.replacing("web", with: "ops"))administer = true\n".utf8)
+        var good = 0
+        for _ in 0..<2_000 {
+            guard let list = try? TokenList(String(decoding: mutated(original, &random), as: UTF8.self), file: "t"),
+                let first = list.tokens.first
+            else { continue }
+            good += 1
+            #expect(try list.removing(first.name).tokens == Array(list.tokens.dropFirst()))
+        }
+        #expect(good > 0)
+    }
+
+    // MARK: In an agent
+
+    @Test("tokens: wrong ones never run a verifier, and the right one does once")
+    func cost() async throws {
+        try await withKeeper(Self.web + "read = 'a'") { keeper, _ in
+            let wrong = ["", ".", "web", "web.", Self.token + "0", String(Self.token.dropLast()), "x" + Self.token, Self.verifier]
+            for token in wrong + (0..<100).map({ _ in "web.\(NamedToken.makeSecret())" }) { #expect(keeper.bearer(of: token) == nil) }
+            #expect(keeper.verifications.load(ordering: .relaxed) == 0)
+            for _ in 0..<3 {
+                #expect(keeper.bearer(of: Self.token)?.rights.read == .named(["a"]))
+                #expect(keeper.bearer(of: Self.token + "0") == nil)
+                _ = try keeper.reload()
+            }
+            #expect(keeper.verifications.load(ordering: .relaxed) == 1)
+        }
+    }
+
+    @Test("tokens: the salt alone lets nobody in, nor does a verifier under another name")
+    func keys() async throws {
+        try await withKeeper(Self.web.replacing("sYbb", with: "sYbc") + Self.web.replacing("web", with: "ops")) { keeper, _ in
+            for token in [Self.token, Self.token, Self.token.replacing("web", with: "ops")] { #expect(keeper.bearer(of: token) == nil) }
+            #expect(keeper.verifications.load(ordering: .relaxed) == 1)
+        }
+    }
+
+    @Test(
+        "tokens: what was begun ends when a right is gone, and only then (rights, ends)",
+        arguments: [
+            ("read = ['a', 'b']\nadminister = true", false), ("read = '*'\nwrite = 'c'\nadminister = true", false),
+            ("read = 'a'\nadminister = true", true), ("read = ['a', 'b']", true),
+        ])
+    func narrowing(rights: String, ends: Bool) async throws {
+        try await withKeeper(Self.web + "read = ['a', 'b']\nadminister = true") { keeper, write in
+            let hasEnded = ScriptedBackend.Box(Mutex(false))
+            _ = try #require(keeper.bearer(of: Self.token)).lease.watch { hasEnded.mutex.withLock { $0 = true } }
+            try write(Self.web + rights)
+            _ = try keeper.reload()
+            #expect(hasEnded.mutex.withLock { $0 } == ends)
+            try write("")
+            #expect(try keeper.reload().hasSuffix("revoked: web"))
+            #expect(hasEnded.mutex.withLock { $0 })
+            #expect(keeper.bearer(of: Self.token) == nil && keeper.bearer(of: keeper.ownToken(as: "web")) == nil)
+        }
+    }
+
+    @Test("tokens: a file that is broken or gone changes nothing, and is a problem until it is mended")
+    func broken() async throws {
+        try await withKeeper(Self.web) { keeper, write in
+            for harm in [{ try Files.write(Array("[token".utf8), to: keeper.file.path) }, { try Files.remove(keeper.file.path) }] {
+                try harm()
+                #expect(throws: TokenFault.self) { try keeper.reload() }
+                #expect(throws: TokenFault.self) { try TokenKeeper(keeper.file) }
+                #expect(keeper.bearer(of: Self.token) != nil && keeper.problems.count == 1)
+            }
+            try write(Self.web)
+            _ = try keeper.reload()
+            #expect(keeper.problems == [])
+        }
+    }
+
+    // MARK: The configuration
+
+    private func parse(api: String = "", more: String = "") throws(ConfigurationError) -> AgentConfiguration {
+        try AgentConfiguration.parse(
+            "[db]\npath = 'x'\n[api]\nbind_addr = '0.0.0.0:1'\n\(api)\n[gossip]\nbind_addr = '127.0.0.1:2'\nplaintext = true\n\(more)",
+            file: "patina.toml")
+    }
+
+    @Test("configuration: a misspelt or misplaced key of tokens ends the start")
+    func slips() {
+        let template = "[[template]]\nsource = 'a'\ndestination = 'b'\n"
+        var slips = ["token_file", "tokens-file", "tokensfile", "tokens", "tokens_path"].map { ("\($0) = 't'", "", "api.tokens_file") }
+        slips += ["[log]\ntokens_file = 't'", "[tokens]\nfile = 't'", template + "token_name = 'web'"].map { ("", $0, "api.tokens_file") }
+        slips += ["token = 'web'", "tokn_name = 'web'", "token_name = '\(Self.token)'"].map {
+            ("tokens_file = 't'", template + $0, "template.token_name")
+        }
+        for (api, more, meant) in slips {
+            let message = #expect(throws: ConfigurationError.self, "\(api)\(more)") { try parse(api: api, more: more) }?.description ?? ""
+            #expect(message.contains(meant) && !message.contains("0123456789abcdef"), "\(message)")
+        }
+    }
+
+    @Test("configuration: named tokens alone close both doors, and leave the token for everything as it is")
+    func closing() throws {
+        let door = "[api.consul]\naddr = '0.0.0.0:3'"
+        let named = try parse(api: "tokens_file = 't'", more: door)
+        #expect(named.warnings == [] && named.withOwnToken.consulToken != nil)
+        #expect(named.withOwnToken.api.bearerToken != named.withOwnToken.api.bearerToken)
+        #expect(try parse(api: "tokens_file = 't'", more: door + "\nanonymous = true").warnings.count == 1)
+        #expect(try parse(api: "tokens_file = 't'\nauthz.bearer = 'x'").withOwnToken.api.bearerToken == "x")
+        #expect(try parse().withOwnToken.api.bearerToken == nil)
+    }
+}

@@ -45,6 +45,7 @@ struct AgentCommand: ParsableCommand {
 
     func run() async throws {
         var configuration = try global.configuration(for: .agent)
+        configuration.build = Version.current
         configuration.clockOffsetFile = clockOffsetFile
         configuration.protocolSettingsFile = protocolSettingsFile
         if let record {

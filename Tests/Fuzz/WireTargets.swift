@@ -11,6 +11,9 @@ let wireTargets = [
         _ = try? Envelope.read(from: &reader)
         let body = reader.rest
         if let packet = try? MembershipPacket(body) { precondition((try? MembershipPacket(packet.encoded[...])) != nil) }
+        if let message = try? ConditionMessage(from: reader) {
+            precondition((try? ConditionMessage(from: ByteReader(message.bytes(cluster: 0)[Envelope.overhead...]))) != nil)
+        }
         var records = reader
         while !records.isAtEnd, (try? BroadcastRecord.read(from: &records)) != nil {}
         if let frame = try? SyncFrame.read(from: reader) {

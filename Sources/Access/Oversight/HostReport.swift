@@ -13,9 +13,9 @@ package struct HostReport: Hashable, Sendable {
         package var behind = Duration.zero
         package var lag99: Duration?
         package var freeBytes: UInt64?
-        /// Texts may be cut short, and the last ones left out.
+        /// Of another member texts may be cut short and the last ones left out; those of `Trouble.Kind.cutOff` are not told.
         package var troubles: [Trouble] = []
-        /// When this node heard it, in milliseconds since 1970.
+        /// When the member said it, in milliseconds since 1970 by this node's clock. It says nothing while nothing changes.
         package var heard: Int64 = 0
 
         package init() {}
@@ -23,7 +23,8 @@ package struct HostReport: Hashable, Sendable {
 
     package var member: MemberReport
     package var isSelf = false
-    /// When this node last heard from it or, by way of others, of its being alive, in milliseconds since 1970.
+    /// When this node last heard from it or, by way of others, of its being alive, in milliseconds since 1970: now, for a member
+    /// that nobody suspects.
     package var lastHeard: Int64?
     /// Nil for a build that does not tell, and before it has.
     package var condition: Condition?

@@ -20,6 +20,8 @@ public struct AgentConfiguration: Sendable {
     public var services = Services()
     /// From the command line only: what is recorded holds user data, so nobody records by an oversight in a file.
     public var recording: Recording?
+    /// No key of the file: the version of the program, which other members are told.
+    package var build = ""
     /// For experiments only, and no key of the file: eight bytes that say by how many nanoseconds the wall clock is off, little-endian.
     /// They are read whenever the time is asked for.
     public var clockOffsetFile: String?

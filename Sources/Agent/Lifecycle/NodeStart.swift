@@ -45,6 +45,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.advertised = configuration.gossip.external
     runtime.bootstrap = configuration.gossip.bootstrap
     runtime.cluster = configuration.gossip.cluster
+    runtime.build = configuration.build
     runtime.member = configuration.gossip.member
     runtime.hasCorrosionForms = Dialect.current == .corrosion
     runtime.attributes = MemberAttributes(host: configuration.gossip.hostName ?? Environment.hostName, region: configuration.gossip.region)

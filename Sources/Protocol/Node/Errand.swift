@@ -7,4 +7,10 @@ package enum Errand: Hashable, Sendable {
     case audit
     /// Others reach this node at another address from now on: tell them, and join again from there.
     case move(to: Address)
+    /// Made by `report(_:lags:)`. As bytes, so that an event log has exactly what the node was given.
+    case condition([UInt8])
+    /// Somebody looks at how long writes take to get to other members: ask them, unless that was done a moment ago.
+    case askForLags
+    /// `Timer.conditionsDue` has passed.
+    case passOnConditions
 }

@@ -34,6 +34,8 @@ public struct Node: ~Copyable {
     var operations = StoreOperations()
     var memberList: MemberList
     var confirmations: Confirmations
+    /// Nil without `MemberFeatures.conditions`.
+    var conditions: Conditions?
     var desk = Newsdesk()
     /// Who answers at the address that this node tells others, as a peer says. Of interest while nobody is heard.
     public internal(set) var addressHolder: ActorID?
@@ -79,6 +81,9 @@ public struct Node: ~Copyable {
         memberList = MemberList(saved: members)
         confirmations = Confirmations(configuration: configuration)
         chaos = Chaos(configuration.chaos, random: random)
+        if configuration.attributes.features.contains(.conditions) {
+            conditions = Conditions(configuration: configuration, random: random.fork("conditions"))
+        }
     }
 
     /// Takes one event and appends what the node wants done about it. Never suspends, blocks, reads a clock, or fails
@@ -129,6 +134,9 @@ public struct Node: ~Copyable {
         switch errand {
         case .audit: toSync(.auditWanted, now)
         case .move(let address): move(to: address, now: now)
+        case .condition(let bytes): report(bytes, now: now, into: &effects)
+        case .askForLags: askForLags(now: now, into: &effects)
+        case .passOnConditions: passOnConditions(now: now, into: &effects)
         }
         route(now: now, into: &effects)
     }
@@ -204,6 +212,8 @@ public struct Node: ~Copyable {
             effects.append(.measure(.received(.sync, bytes: bytes.count)))
             effects.append(.notify(.malformed(from: sender, reason: "sync outside a session")))
         case nil where envelope.kind == AddressNotice.kind: noticed(reader, from: sender, into: &effects)
+        case nil where envelope.kind == ConditionMessage.kind && conditions != nil:
+            receiveConditions(reader, from: sender, now: now, into: &effects)
         case nil:
             effects.append(.measure(.received(.unknown, bytes: bytes.count)))
             effects.append(.measure(.skipped(.unknown)))

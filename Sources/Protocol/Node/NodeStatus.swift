@@ -76,6 +76,7 @@ extension Node {
     public func checkThoroughly() {
         checkInvariants()
         ledger.checkInvariants()
+        conditions?.checkInvariants()
         sync.sketcher.checkInvariants(ledger)
     }
 }

@@ -14,6 +14,9 @@ extension Event {
         switch errand {
         case .audit: self = .auditWanted
         case .move(let address): self = .addressChanged(address)
+        case .condition(let bytes): self = .sessionReceived(SessionID(.node, .max), bytes: bytes)
+        case .askForLags: self = .sessionFinished(SessionID(.node, .max))
+        case .passOnConditions: self = .deadlinePassed(.conditionsDue)
         }
     }
 
@@ -23,9 +26,17 @@ extension Event {
         switch self {
         case .storeChanged(let changes) where changes.isEmpty: .audit
         case .sessionOpened(let session, let address) where session.initiator == .node: .move(to: address)
+        case .sessionReceived(let session, let bytes) where session.number == .max && session.initiator == .node: .condition(bytes)
+        case .sessionFinished(let session) where session.number == .max && session.initiator == .node: .askForLags
+        case .deadlinePassed(.sync(.request(let session))) where session.initiator == .peer: .passOnConditions
         default: nil
         }
     }
+}
+
+extension Timer {
+    /// News of conditions has waited long enough: a request in a session in which this node makes none.
+    static let conditionsDue = Timer.sync(.request(SessionID(.peer, .max)))
 }
 
 // MARK: Between store and node

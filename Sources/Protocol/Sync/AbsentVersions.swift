@@ -56,6 +56,11 @@ public struct AbsentVersions: Sendable {
         return strangers.isEmpty ? ledger.actors : (ledger.actors + strangers).sorted()
     }
 
+    /// Those of them of whom something may be missing, in no order that matters.
+    func doubtfulActors(beside ledger: VersionLedger) -> [ActorID] {
+        ledger.scattered.filter { unstored[$0] == nil } + unstored.keys
+    }
+
     /// A peer has this digest.
     mutating func heard(_ digest: Fingerprint, _ ledger: VersionLedger) {
         guard digest == ledger.fingerprint, digest != agreed, ledger.mayHaveGaps else { return }

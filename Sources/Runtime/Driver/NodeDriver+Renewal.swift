@@ -85,6 +85,7 @@ extension NodeDriver {
             node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,
             copies: copies)
         forgetNode(missing: others.isEmpty ? [.unmet] : others.map(\.record.actor))
+        ownCondition.arrears = Arrears()
         compression?.renew(cluster: network)
         show(MemberChanges(forgotten: others.map(\.record.actor)))
         deliver(.started)

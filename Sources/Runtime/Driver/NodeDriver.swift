@@ -62,6 +62,7 @@ final class NodeDriver: @unchecked Sendable {
     private(set) var leads: ClockLeads
     /// The node says goodbye, and another is about to take its place: nobody here is to take that for the end.
     var isRenewing = false
+    var ownCondition = OwnCondition()
     /// Nodes that were here before the present one.
     private var formerNodes = 0
     /// Messages and sessions pass through it, in both directions. Nil when `running` is.
@@ -322,6 +323,7 @@ final class NodeDriver: @unchecked Sendable {
 
     func show(_ changes: MemberChanges) {
         compression?.show(changes)
+        watch?.origins.show(changes)
         history?.show(changes) { running?.node.member($0) }
         running?.members.show(changes)
     }

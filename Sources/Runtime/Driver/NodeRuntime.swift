@@ -156,7 +156,8 @@ public final class NodeRuntime: AgentBackend {
                 configuration: configuration, opened: opened, readers: readers, subscriptions: subscriptions, watchdog: watchdog,
                 fatal: fatal, driver: driver,
                 transport: transport, checkpoints: checkpoints, recorder: recorder, ownLoop: ownLoop,
-                logger: logger)
+                logger: logger
+            ).reporting()
         } catch {
             await ownLoop?.stop()
             _ = await readers.close(atMost: Patience.readers)
@@ -414,7 +415,7 @@ extension RuntimeConfiguration {
         var configuration = NodeConfiguration(
             actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        let features: MemberFeatures = [.pauses, .compression, sync.copyBytes > 0 ? .copies : []]
+        let features: MemberFeatures = [.pauses, .compression, .conditions, sync.copyBytes > 0 ? .copies : []]
         configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
         return configuration
     }

@@ -42,6 +42,10 @@ public struct RuntimeConfiguration: Sendable {
     package var hasCorrosionForms = false
     /// What other nodes are told of this one beside its address.
     public var attributes = MemberAttributes()
+    /// What they are told of the program: its version.
+    package var build = ""
+    /// How often the node looks at how it is. Others hear of it when it has changed.
+    package var conditionPeriod = Duration.seconds(3)
     public var membership = MembershipConfiguration()
     public var broadcast = BroadcastConfiguration()
     public var sync = SyncConfiguration()

@@ -34,13 +34,16 @@ struct LagWindow {
     }
 
     /// The lag that 99 of 100 versions did not exceed; nil when no version came within the window.
-    func percentile99(now: Instant) -> Duration? {
+    func percentile99(now: Instant) -> Duration? { percentile(99, now: now) }
+
+    /// - Parameter percent: 1 to 100.
+    func percentile(_ percent: Int, now: Instant) -> Duration? {
         let newest = now.nanoseconds / Self.slotLength.nanoseconds
         let oldest = newest - Int64(Self.slotCount) + 1
         let live = slots.filter { $0.index >= oldest && $0.index <= newest && $0.total > 0 }
         let total = live.reduce(0) { $0 + $1.total }
         guard total > 0 else { return nil }
-        let rank = (total * 99 + 99) / 100
+        let rank = (total * percent + 99) / 100
         var seen = 0
         for bucket in 0..<Self.bucketCount {
             for slot in live { seen += Int(slot.counts[bucket]) }

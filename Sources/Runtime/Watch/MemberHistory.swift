@@ -15,6 +15,8 @@ struct MemberHistory {
         var report: MemberReport
         /// The stamp of the generation before the present one.
         var former = HybridTimestamp.zero
+        /// Milliseconds since 1970 at which it was taken for alive last; nil before it was taken for anything else.
+        var lastAlive: Int64?
     }
 
     /// For queries.
@@ -74,6 +76,9 @@ struct MemberHistory {
         return members.map { entry(for: $0).report } + behind.filter { !here.contains($0.member.record.actor) }
     }
 
+    /// Of a member that is not alive: when the first doubt came, a second or two after its last word.
+    func lastAlive(_ actor: ActorID) -> Int64? { entries[actor]?.lastAlive }
+
     /// A sentence for each member that went without a goodbye, the latest first. One at whose address another takes part was replaced.
     func problems(among members: [Member]) -> [String] {
         guard members.contains(where: { $0.state == .down }) else { return [] }
@@ -96,6 +101,7 @@ struct MemberHistory {
         let before = entry.report.member
         entry.report.member = member
         if known == nil || before.state != member.state { entry.report.since = wall / 1_000_000 }
+        if before.state == .alive, member.state != .alive { entry.lastAlive = wall / 1_000_000 }
         if before.record.address != member.record.address { entry.report.roundTrips = [] }
         let isNew = known == nil || before.record.generation != member.record.generation
         if isNew { entry.former = entry.report.identity }

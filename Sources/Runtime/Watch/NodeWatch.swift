@@ -22,6 +22,7 @@ struct NodeWatch {
     private(set) var company: Company
     var counters = NodeCounters()
     var presence = Presence()
+    var origins = OriginLags()
     var writes = WriteFailures()
     /// What the store had to say when it was opened.
     var storeProblems: [String] = []
@@ -121,7 +122,10 @@ struct NodeWatch {
         for each in lags where presence.isAway(each.actor) {
             if members().contains(where: { $0.record.actor == each.actor && $0.state == .alive }) { presence.came(each.actor, at: now) }
         }
-        for each in lags where presence.counts(each.lag, of: each.actor, now: now) { lag.record(each.lag, now: now) }
+        for each in lags where presence.counts(each.lag, of: each.actor, now: now) {
+            lag.record(each.lag, now: now)
+            origins.record(each.lag, of: each.actor, now: now)
+        }
     }
 
     /// Says what others will hold against the certificates that the node shows at present, and remembers it for `problems`.

@@ -45,6 +45,8 @@ package enum Happening {
     case hostResumes(Int)
     /// Followed queries are brought up to date.
     case subscriptionTurn(host: Int, life: Int)
+    /// A node is told how it is.
+    case tellsCondition(host: Int, life: Int)
     /// The recorder asks the nodes what they see.
     case sample
 

@@ -104,7 +104,7 @@ extension Simulation {
         switch happening {
         case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .storeUpkeep(let host, _), .transportEvent(let host, _, _),
             .subscriptionTurn(let host, _), .storeMaintains(let host, _), .logMoves(let host, _), .transactionFinishes(let host, _),
-            .parts(let host, _, _):
+            .parts(let host, _, _), .tellsCondition(let host, _):
             host
         case .datagram(_, let to, _): to
         case .message(let message): message.to

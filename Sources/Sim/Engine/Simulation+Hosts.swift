@@ -77,6 +77,9 @@ extension Simulation {
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
             configuration.attributes = configuration.attributes.with(features: .copies)
         }
+        if host.settings.machine.tellsCondition, host.nextWire != .earlier {
+            configuration.attributes = configuration.attributes.with(features: .conditions)
+        }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))
         host.wire = host.nextWire
@@ -98,6 +101,7 @@ extension Simulation {
         referee.started(host, in: self)
         deliver(.started, to: host)
         scheduleTurn(at: host)
+        if host.settings.machine.tellsCondition { scheduleCondition(at: host) }
     }
 
     /// Ends a process at once, as SIGKILL does: what was not committed never happened.

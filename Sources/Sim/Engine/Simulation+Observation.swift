@@ -66,6 +66,8 @@ extension Host: ObservedNode {
     package var members: [Member] { process?.node.members ?? [] }
     package var aliveMembers: [MemberRecord] { process?.node.aliveMembers ?? [] }
     package var ownAttributes: MemberAttributes? { wire == .earlier ? nil : process?.node.configuration.attributes }
+    package func condition(of actor: ActorID) -> MemberCondition? { process?.node.condition(of: actor)?.condition }
+    package var tellsCondition: Bool { settings.machine.tellsCondition && wire != .earlier }
 }
 
 /// The checks that only a simulator can make: it may ask every store at any moment. Nothing here changes what happens.

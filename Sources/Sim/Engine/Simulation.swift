@@ -213,6 +213,7 @@ public final class Simulation {
             look()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
         case .subscriptionTurn(let host, let life): subscriptionTurn(at: hosts[host], life: life)
+        case .tellsCondition(let host, let life): tellCondition(at: hosts[host], life: life)
         case .sample: sample()
         }
     }

@@ -44,6 +44,8 @@ public struct NodeSettings: Hashable, Sendable {
         public var knowsRegion = true
         /// It gives and takes copies of the database, as `sync.copy_above` asks.
         package var copies = false
+        /// It tells the others how it is, as an agent does.
+        package var tellsCondition = false
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
         /// How long a datagram or a message takes besides its link, at both ends together: encryption, system calls, waiting for a
@@ -99,10 +101,12 @@ struct NodeKey: Sendable {
     static let all: [NodeKey] = membership + broadcast + sync + limits + machine
 
     private static let copyKey = "sync.copy_above"
+    private static let conditionsKey = "swim.conditions"
 
     /// The canonical form leaves out a key that came later unless it is set, so that scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
-        name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
+        if name == Self.conditionsKey { return settings.machine.tellsCondition }
+        return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
 
     private static let membership: [NodeKey] = [
@@ -122,6 +126,13 @@ struct NodeKey: Sendable {
         duration("swim.announce_cap", \.membership.announceCap),
         duration("swim.join_retry_floor", \.membership.joinRetryFloor),
         duration("swim.join_retry_cap", \.membership.joinRetryCap),
+        NodeKey(name: conditionsKey, example: "true or false") { value, settings in
+            guard case .boolean(let tells) = value else { return false }
+            settings.machine.tellsCondition = tells
+            return true
+        } text: {
+            "\($0.machine.tellsCondition)"
+        },
     ]
 
     private static let broadcastKinds: [(name: String, kind: BroadcastConfiguration.Kind, shape: BroadcastConfiguration.Shape)] = [

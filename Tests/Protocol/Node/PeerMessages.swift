@@ -33,7 +33,7 @@ struct PeerMessages {
     private init(_ choices: Choices) {
         self.choices = choices
         count = 1 + self.choices.below(Self.mostNodes)
-        cluster = TestCluster(count)
+        cluster = TestCluster(count) { $0.attributes = MemberAttributes(features: .conditions) }
         cluster.keepsMeasurements = false
         let (opened, count) = (opened, count)
         cluster.filter = { node, effect in
@@ -48,6 +48,7 @@ struct PeerMessages {
     private mutating func step() {
         let target = choices.below(count)
         switch choices.below(9) {
+        case 1 where choices.one(in: 2): cluster.handle(conditions(), at: target)
         case 0, 1: cluster.handle(.datagramReceived(from: address(), bytes: envelope(.membership).wrap(membership())), at: target)
         case 2: cluster.handle(.messageReceived(from: address(), bytes: envelope(.membership).wrap(membership())), at: target)
         case 3, 4: cluster.handle(.messageReceived(from: address(), bytes: broadcast()), at: target)
@@ -157,6 +158,35 @@ struct PeerMessages {
         }
         return writer.bytes
     }
+
+    /// A message about conditions, or what the engine says of them.
+    private mutating func conditions() -> Event {
+        var condition = MemberCondition()
+        (condition.missingVersions, condition.freeBytes) = (choices.counter(), choices.counter())
+        condition.problems = [.init(kind: "disk", text: String(decoding: choices.text(upTo: 8), as: UTF8.self), since: choices.counter())]
+        let words = ConditionWords(condition, of: Member(record: record(), incarnation: 0, state: .alive))
+        let items = (0..<choices.below(4)).map { _ in
+            ConditionItem(
+                actor: actor(), stamp: ConditionStamp(generation: choices.counter(), serial: choices.counter()), age: duration(),
+                state: Member.State(rawValue: UInt8(choices.below(4))) ?? .alive, goneFor: duration(), words: words)
+        }
+        let body: ConditionMessage.Body
+        switch choices.below(9) {
+        case 0: return Event(.report(condition))
+        case 1: return Event(.askForLags)
+        case 2: body = .news(items)
+        case 3: body = .sums((0..<(1 << choices.below(4))).map { _ in UInt32(truncatingIfNeeded: choices.counter()) })
+        case 4:
+            body = .stamps(bits: choices.below(10), buckets: choices.text(upTo: 2), items.map { .init(actor: $0.actor, stamp: $0.stamp) })
+        case 5: body = .wants(items.map(\.actor))
+        case 6: body = .repairs(items)
+        case 7: body = .lagQuestion
+        default: body = .lags([ArrivalLag(.host(actor()), median: duration(), percentile99: duration())])
+        }
+        return .messageReceived(from: address(), bytes: ConditionMessage(from: actor(), at: address(), body).bytes(cluster: 7))
+    }
+
+    private mutating func duration() -> Duration { .nanoseconds(Int64(clamping: choices.counter())) }
 
     // MARK: Sessions
 

@@ -47,6 +47,14 @@ import Testing
         return writer.bytes
     }
 
+    private static let conditionNews: [UInt8] = {
+        let member = Member(record: Sample.record(2), incarnation: 0, state: .alive, attributes: MemberAttributes(host: "b", region: "ams"))
+        let item = ConditionItem(
+            actor: member.record.actor, stamp: ConditionStamp(generation: 1, serial: 300), age: .milliseconds(20),
+            words: ConditionWords(.sample, of: member))
+        return ConditionMessage(from: actor, at: Sample.address(1), .news([item])).bytes(cluster: 7)
+    }()
+
     private static let state: SyncFrame = {
         var gaps = IntervalSet(3...4)
         gaps.insert(11...11)
@@ -142,6 +150,7 @@ import Testing
             "sync-empties": frame(.empties([EmptyVersions(actor: actor, versions: 5...10)])),
             "sync-end": frame(.end(remaining: [])),
             "sync-refusal": frame(.refusal(.init(reason: .busy, retryAfter: .seconds(2)))),
+            "condition-news": conditionNews,
             "sync-equal": frame(.equal),
         ]
     }()

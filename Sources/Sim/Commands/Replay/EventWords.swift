@@ -6,6 +6,9 @@ enum EventWords {
         switch errand {
         case .audit: "an audit is wanted"
         case .move(let address): "the node's address is \(address) now"
+        case .condition(let bytes): "the node is told how it is: \(of(bytes))"
+        case .askForLags: "the lags of other members are wanted"
+        case .passOnConditions: "news of conditions is due"
         }
     }
 

@@ -67,6 +67,7 @@ extension Simulation {
         case .poll: "pending checks are looked at"
         case .look: "what must always hold is looked at"
         case .subscriptionTurn(let host, _): "node \(host): followed queries are brought up to date"
+        case .tellsCondition(let host, _): "node \(host) is told how it is"
         case .sample: "the recorder asks the nodes"
         case .storeBreaks(let host, _, let reason): "node \(host): the store is broken: \(reason)"
         case .storeUpkeep(let host, _): "node \(host): a step of the store's upkeep"
@@ -85,7 +86,7 @@ extension Simulation {
         case .hostStarts(let host), .hostResumes(let host), .timer(let host, _, _), .transportEvent(let host, _, _),
             .storeFinishes(let host, _, _, _), .storeBreaks(let host, _, _), .subscriptionTurn(let host, _),
             .transactionFinishes(let host, _), .storeUpkeep(let host, _), .storeMaintains(let host, _), .logMoves(let host, _),
-            .parts(let host, _, _):
+            .parts(let host, _, _), .tellsCondition(let host, _):
             host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node

@@ -66,8 +66,13 @@ package protocol ObservedNode: AnyObject {
     var aliveMembers: [MemberRecord] { get }
     /// What it says of itself; nil for a build that knows no attributes.
     var ownAttributes: MemberAttributes? { get }
+    /// Whether it tells how it is, as far as the engine can look; and what it has heard, or told, of a member.
+    var tellsCondition: Bool { get }
+    func condition(of actor: ActorID) -> MemberCondition?
 }
 
 extension ObservedNode {
     package var isStarting: Bool { false }
+    package var tellsCondition: Bool { false }
+    package func condition(of actor: ActorID) -> MemberCondition? { nil }
 }

@@ -13,7 +13,16 @@ package enum MemberAgreement {
             let members = node.aliveMembers.map(\.actor)
             if members != live { return "node:\(node.index) believes in \(members.count) members, \(live.count) nodes are live" }
         }
-        return missingAttributes(among: up)
+        return missingAttributes(among: up) ?? missingCondition(among: up.filter(\.tellsCondition))
+    }
+
+    private static func missingCondition(among nodes: [some ObservedNode]) -> String? {
+        for other in nodes {
+            guard let told = other.condition(of: other.identity) else { return "node:\(other.index) has not said how it is" }
+            guard let node = nodes.first(where: { $0.condition(of: other.identity) != told }) else { continue }
+            return "node:\(node.index) does not know how node:\(other.index) is"
+        }
+        return nil
     }
 
     /// Builds that know no attributes neither tell nor learn any.

@@ -1,0 +1,136 @@
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+
+/// What the node's loop knows of how this host is.
+struct OwnCondition {
+    /// What is found out elsewhere, because it may take a while.
+    struct Findings: Equatable, Sendable {
+        var troubles: [Trouble] = []
+        var freeBytes: UInt64?
+    }
+
+    /// So many looks after the start follow each other more closely, so that a new member is known soon.
+    static let earlyLooks = 4
+
+    /// Nil before the first have come.
+    var findings: Findings?
+    var isFinding = false
+    var arrears = Arrears()
+    var missingVersions: UInt64 = 0
+    var lookedAt: Instant?
+}
+
+/// Tells the node how this host is, and operators how all are.
+extension NodeDriver {
+    /// Looks at this host now, and again and again until the driver stops. Findings that take long hold nothing up.
+    func keepReporting(looks: Int = 0, find: @escaping @Sendable () async -> OwnCondition.Findings?) {
+        loop.preconditionCurrent()
+        guard let lack = running?.node.lack else { return }
+        let now = Instant.now
+        ownCondition.arrears.look(at: lack, now: now)
+        (ownCondition.missingVersions, ownCondition.lookedAt) = (lack.versions, now)
+        if looks > 0 { report() }
+        if !ownCondition.isFinding {
+            ownCondition.isFinding = true
+            Task {
+                let findings = await find()
+                loop.execute { self.found(findings) }
+            }
+        }
+        let period = configuration.conditionPeriod / (looks < OwnCondition.earlyLooks ? 3 : 1)
+        _ = loop.schedule(after: period) { [weak self] in self?.keepReporting(looks: looks + 1, find: find) }
+    }
+
+    private func found(_ findings: OwnCondition.Findings?) {
+        ownCondition.isFinding = false
+        guard let findings else { return }
+        let isNews = findings.troubles.map(\.kind) != ownCondition.findings?.troubles.map(\.kind)
+        ownCondition.findings = findings
+        if isNews { report() }
+    }
+
+    private func report() {
+        let own = condition(now: .now)
+        var told = MemberCondition()
+        (told.build, told.hasCaughtUp, told.missingVersions) = (own.build, own.hasCaughtUp, own.missingVersions)
+        (told.behind, told.lag99, told.freeBytes) = (own.behind, own.lag99, own.freeBytes)
+        // Who is down, every node sees for itself; told by all, one death would change the conditions of the whole cluster.
+        told.problems = own.troubles.filter { $0.kind != .cutOff }.map {
+            MemberCondition.Problem(kind: $0.kind.rawValue, text: $0.text, since: UInt64(clamping: $0.since ?? 0))
+        }
+        let lags = watch?.origins.lags(now: .now) ?? []
+        send(on: .report(told, lags: lags))
+    }
+
+    private func condition(now: Instant) -> HostReport.Condition {
+        var condition = HostReport.Condition()
+        condition.build = configuration.build
+        condition.hasCaughtUp = watch?.company == .caughtUp
+        condition.missingVersions = ownCondition.missingVersions
+        condition.behind = ownCondition.arrears.behind
+        condition.lag99 = watch?.lag99(now: now)
+        condition.freeBytes = ownCondition.findings?.freeBytes
+        condition.troubles = ownCondition.findings?.troubles ?? []
+        return condition
+    }
+
+    /// In ascending order of actor; from memory.
+    func hosts() -> [HostReport] {
+        loop.preconditionCurrent()
+        guard let actor, let history else { return [] }
+        let (now, wall) = (Instant.now, configuration.store.wallClock() / 1_000_000)
+        func time(of instant: Instant) -> Int64 { wall - (now - instant).milliseconds }
+
+        var hosts: [ActorID: HostReport] = [:]
+        for report in history.reports(of: members, now: now) where report.standing == .remembered {
+            var host = HostReport(report)
+            host.lastHeard = report.member.state == .alive ? wall : history.lastAlive(report.member.record.actor) ?? report.since
+            hosts[report.member.record.actor] = host
+        }
+        for known in running?.node.knownConditions ?? [] where known.record.actor != actor {
+            if hosts[known.record.actor] == nil, let departure = known.departure {
+                // It was gone before this process came; others remember it.
+                let attributes = MemberAttributes(host: known.host, region: known.region)
+                var host = HostReport(
+                    MemberReport(Member(record: known.record, incarnation: 0, state: departure.state, attributes: attributes)))
+                (host.member.since, host.lastHeard) = (time(of: departure.since), time(of: departure.since))
+                hosts[known.record.actor] = host
+            }
+            hosts[known.record.actor]?.condition = HostReport.Condition(known.condition, heard: time(of: known.said))
+            hosts[known.record.actor]?.lags = known.lags.map { OriginLag($0) }
+        }
+        for record in running?.node.unheardMembers ?? [] where hosts[record.actor] == nil {
+            hosts[record.actor] = HostReport(MemberReport(Member(record: record, incarnation: 0, state: .down), standing: .unheard))
+        }
+        var own = condition(now: now)
+        own.heard = time(of: ownCondition.lookedAt ?? now)
+        hosts[actor]?.isSelf = true
+        hosts[actor]?.condition = own
+        hosts[actor]?.lags = (watch?.origins.lags(now: now) ?? []).map { OriginLag($0) }
+        return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }
+    }
+}
+
+extension HostReport.Condition {
+    fileprivate init(_ told: MemberCondition, heard: Int64) {
+        self.init()
+        (build, hasCaughtUp, missingVersions) = (told.build, told.hasCaughtUp, told.missingVersions)
+        (behind, lag99, freeBytes) = (told.behind, told.lag99, told.freeBytes)
+        troubles = told.problems.map {
+            Trouble(Trouble.Kind(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64($0.since) : nil)
+        }
+        self.heard = heard
+    }
+}
+
+extension OriginLag {
+    fileprivate init(_ lag: ArrivalLag) {
+        let origin: Origin =
+            switch lag.origin {
+            case .host(let actor): .host(actor)
+            case .region(let name): .region(name)
+            }
+        self.init(origin, median: lag.median, percentile99: lag.percentile99)
+    }
+}

@@ -1,0 +1,66 @@
+import PatinaProtocol
+
+/// How long writes took to get here, by the region in which they were made, and in a small cluster by their host.
+struct OriginLags {
+    /// Hosts have windows of their own up to so many members that take part.
+    static let hostLimit = 50
+    /// Regions that have one; writes of any further one are not counted.
+    static let regionLimit = 64
+
+    /// As many as the node remembers members.
+    private var members: [ActorID: (region: String, isPresent: Bool)] = [:]
+    private var present = 0
+    /// Of those that wrote lately.
+    private var windows: [(origin: ArrivalLag.Origin, window: LagWindow)] = []
+    /// Where in `windows` the writes of a member count, so that a write costs one look-up.
+    private var places: [ActorID: [Int]] = [:]
+
+    mutating func show(_ changes: MemberChanges) {
+        for actor in changes.forgotten { set(nil, of: actor) }
+        for row in changes.rows { set((row.attributes.region ?? "", row.state.isPresent), of: row.record.actor) }
+        places.removeAll()
+        if present > Self.hostLimit { windows.removeAll { $0.origin.isHost } }
+    }
+
+    private mutating func set(_ member: (region: String, isPresent: Bool)?, of actor: ActorID) {
+        present += (member?.isPresent == true ? 1 : 0) - (members[actor]?.isPresent == true ? 1 : 0)
+        members[actor] = member
+    }
+
+    mutating func record(_ lag: Duration, of actor: ActorID, now: Instant) {
+        for place in places[actor] ?? findPlaces(of: actor) { windows[place].window.record(lag, now: now) }
+    }
+
+    private mutating func findPlaces(of actor: ActorID) -> [Int] {
+        guard let region = members[actor]?.region else { return [] }
+        let origins: [ArrivalLag.Origin] = present <= Self.hostLimit ? [.region(region), .host(actor)] : [.region(region)]
+        var found: [Int] = []
+        for origin in origins {
+            if let place = windows.firstIndex(where: { $0.origin == origin }) {
+                found.append(place)
+            } else if windows.count(where: { $0.origin.isHost == origin.isHost }) < (origin.isHost ? Self.hostLimit : Self.regionLimit) {
+                found.append(windows.count)
+                windows.append((origin, LagWindow()))
+            }
+        }
+        places[actor] = found
+        return found
+    }
+
+    /// Of the last two minutes. Whoever wrote nothing in them gives its window up.
+    mutating func lags(now: Instant) -> [ArrivalLag] {
+        let lags = windows.compactMap { origin, window -> ArrivalLag? in
+            guard let median = window.percentile(50, now: now), let high = window.percentile(99, now: now) else { return nil }
+            return ArrivalLag(origin, median: median, percentile99: high)
+        }
+        if lags.count < windows.count {
+            windows.removeAll { each in !lags.contains { $0.origin == each.origin } }
+            places.removeAll()
+        }
+        return lags
+    }
+}
+
+extension ArrivalLag.Origin {
+    fileprivate var isHost: Bool { if case .host = self { true } else { false } }
+}

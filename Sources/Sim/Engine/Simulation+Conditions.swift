@@ -1,0 +1,26 @@
+import PatinaProtocol
+import PatinaSimScenario
+
+/// Nodes that tell how they are, where a scenario has `swim.conditions`.
+extension Simulation {
+    /// As an agent's.
+    private static let conditionPeriod = Duration.seconds(3)
+    /// Until the faults are over each node has another amount of room this often, so that there is always something to tell.
+    private static let roomPeriod = Duration.seconds(12)
+
+    func scheduleCondition(at host: Host) {
+        heap.push(.tellsCondition(host: host.index, life: host.life), at: (clock.now + Self.conditionPeriod).nanoseconds)
+    }
+
+    func tellCondition(at host: Host, life: Int) {
+        guard host.life == life, let process = host.process else { return }
+        let time = min(clock.now - .zero, scenario.duration - scenario.drain) + .seconds(host.index)
+        var condition = MemberCondition()
+        condition.build = "life \(life)"
+        condition.missingVersions = process.node.lack.versions
+        condition.freeBytes = 1 << (30 + time.nanoseconds / Self.roomPeriod.nanoseconds % 8)
+        trace.record(.timer, host: host.index, at: clock.now)
+        deliver(Event(.report(condition)), to: host)
+        scheduleCondition(at: host)
+    }
+}

@@ -1,0 +1,78 @@
+// Goal: a node says that it is behind when it is, and by how much; and how long writes take, by origin, in bounded memory.
+// Method: looks and lags at given times.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaRuntime
+
+@Suite struct ArrearsTests {
+    private let writer = ActorID(high: 1, low: 1)
+
+    /// What it says after each of so many looks, three seconds apart, in seconds.
+    private func behind(looks: UInt64, _ fill: (inout Lack, UInt64) -> Void) -> [Int64] {
+        var arrears = Arrears()
+        return (0..<looks).map { look in
+            var lack = Lack()
+            fill(&lack, look)
+            arrears.look(at: lack, now: .zero + .seconds(3 * look))
+            return arrears.behind.milliseconds / 1_000
+        }
+    }
+
+    @Test("behind: a busy node that lacks something else at every look is not")
+    func busy() {
+        let said = behind(looks: 5) { lack, look in
+            lack.spans[writer] = (100 * look + 1)...(100 * look + 9)
+            (lack.queued, lack.stored) = (1_000 * look + 500, 1_000 * look)
+            lack.fetchingSince = .zero + .seconds(3 * look) - .milliseconds(300)
+        }
+        #expect(said == [0, 0, 0, 0, 0])
+    }
+
+    @Test("behind: by the age of the oldest gap that is still open")
+    func gaps() {
+        let spans: [ClosedRange<UInt64>?] = [5...5, 5...5, 5...20, 5...20, 20...20, nil]
+        #expect(behind(looks: 6) { $0.spans[writer] = spans[Int($1)] } == [0, 3, 6, 9, 6, 0])
+    }
+
+    @Test("behind: a store that takes half of what comes falls further behind, for as long as it lasts")
+    func slowStore() {
+        let said = behind(looks: 400) { ($0.queued, $0.stored) = (100 * ($1 + 1), 50 * $1) }
+        #expect(said[10] == 15)
+        #expect((400...600).contains(said[399]))
+    }
+
+    @Test("behind: while sync fetches what is above all heads")
+    func fetching() { #expect(behind(looks: 4) { $0.fetchingSince = $1 < 3 ? .zero : nil } == [0, 3, 6, 0]) }
+
+    private func origins(of count: UInt64, regions: UInt64) -> OriginLags {
+        var origins = OriginLags()
+        let rows = (0..<count).map { number in
+            let record = MemberRecord(actor: ActorID(high: 1, low: number), address: Address(ipv4: 1, port: 1), generation: 1)
+            return MemberChanges.Row(
+                record: record, state: .alive, attributes: MemberAttributes(region: "r\(number % regions)"), roundTripClass: nil)
+        }
+        origins.show(MemberChanges(rows: rows))
+        return origins
+    }
+
+    @Test("lags by origin: median and tail of each host and region, for two minutes")
+    func lags() {
+        var origins = origins(of: 3, regions: 2)
+        for number in 0..<100 { origins.record(.microseconds(number < 90 ? 1_000 : 64_000), of: writer, now: .zero) }
+        let expected = [ArrivalLag.Origin.region("r1"), .host(writer)].map {
+            ArrivalLag($0, median: .microseconds(1_024), percentile99: .microseconds(65_536))
+        }
+        let (early, late) = (origins.lags(now: .zero + .seconds(100)), origins.lags(now: .zero + .seconds(150)))
+        #expect(early == expected && late == [])
+    }
+
+    @Test("lags by origin: a large cluster has those of regions only, and of a bounded number")
+    func large() {
+        var origins = origins(of: 200, regions: 100)
+        for number in 0..<200 { origins.record(.milliseconds(1), of: ActorID(high: 1, low: UInt64(number)), now: .zero) }
+        let found = origins.lags(now: .zero).map(\.origin)
+        #expect(found == (0..<OriginLags.regionLimit).map { .region("r\($0)") })
+    }
+}

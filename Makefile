@@ -106,6 +106,13 @@ budget: deps ## Compare what rows, events and requests cost with Tests/Budget/fi
 test-clients: deps release ## Check the client libraries, with agents that their tests start
 	@$(TEST_CLIENTS)
 
+.PHONY: test-sqlalchemy bench-python
+test-sqlalchemy: deps release ## Run SQLAlchemy's suite for dialects against an agent
+	@PATINA="$(abspath $(RELEASE))" clients/python/suite/run.sh $(OPTIONS)
+
+bench-python: deps release ## Set the client for Python beside bare HTTP clients
+	@PATINA="$(abspath $(RELEASE))" clients/python/bench.sh $(OPTIONS)
+
 measure: deps release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)
 

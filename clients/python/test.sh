@@ -7,25 +7,31 @@ cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
 python=${1:-$root/.venv/bin/python3}
 export PATINA=${PATINA:-$root/.build/release/patina}
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+logs=$(mktemp -d)
+trap 'rm -rf "$logs"' EXIT
+log=$logs/tests
 passed=0 failed=0
 
-check() {
-    if "$python" -m "$@" >"$log" 2>&1; then
+# Beside the tests, which wait most of the time.
+checks=("ruff check" "ruff format --check" "mypy")
+running=()
+for number in "${!checks[@]}"; do
+    # shellcheck disable=SC2086
+    "$python" -m ${checks[number]} >"$logs/$number" 2>&1 &
+    running+=($!)
+done
+
+# Interrupted, and not killed, so that the tests end their agents.
+timeout --signal=INT 300 "$python" -m pytest --quiet >"$log" 2>&1
+status=$?
+for number in "${!checks[@]}"; do
+    if wait "${running[number]}"; then
         passed=$((passed + 1))
     else
         failed=$((failed + 1))
-        cat "$log"
+        cat "$logs/$number"
     fi
-}
-check ruff check
-check ruff format --check
-check mypy
-
-# Interrupted, and not killed, so that the tests end their agents.
-timeout --signal=INT 120 "$python" -m pytest --quiet >"$log" 2>&1
-status=$?
+done
 # Of the last line: "1 failed, 40 passed, 2 errors in 9.87s".
 count() { tail -1 "$log" | grep -oE "[0-9]+ $1" | grep -oE '^[0-9]+' || echo 0; }
 passed=$((passed + $(count passed)))

@@ -49,7 +49,9 @@ def clients(dist: pathlib.Path, work: pathlib.Path) -> None:
     """pip installs the wheel, and the archive for npm has all that its module imports"""
     run([sys.executable, "-m", "venv", work / "python"], timeout=300)
     run([work / "python/bin/pip", "install", *dist.glob("patina_client-*.whl")], timeout=300)
-    run([work / "python/bin/python", "-c", "from patina_client import AsyncClient, Client"], cwd=work)
+    run([work / "python/bin/python", "-c", "from patina_client import AsyncClient, Client, dbapi, testing"], cwd=work)
+    dialects = "from importlib.metadata import entry_points; print(*entry_points(group='sqlalchemy.dialects').names)"
+    check_equal(run([work / "python/bin/python", "-c", dialects], cwd=work).stdout, "patina\n", "the dialects that it brings")
 
     folder = work / "node_modules/@patina/client"
     folder.mkdir(parents=True)

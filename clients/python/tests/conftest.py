@@ -1,4 +1,7 @@
-"""Real agents for the tests, and both clients behind one face."""
+"""Real agents for the tests, and both clients behind one face.
+
+What tests import of the library here and in `test_faults.py` is what its first release had: so those tests can be run against that.
+"""
 
 import asyncio
 import os
@@ -9,10 +12,12 @@ from typing import Any
 
 import pytest
 from harness import Agent, Workspace
+from stand_ins import Stage
 
 from patina_client import AsyncClient, AsyncRows, Client
 
 PATINA = os.environ.get("PATINA", pathlib.Path(__file__).parents[3] / ".build/release/patina")
+os.environ["PATINA"] = str(PATINA)
 
 
 @pytest.fixture
@@ -27,6 +32,26 @@ def agent(workspace: Any) -> Any:
     return Agent(workspace, "alone").start()
 
 
+@pytest.fixture(scope="session")
+def one_agent() -> Iterator[Any]:
+    with closing(Workspace(PATINA)) as workspace:
+        yield Agent(workspace, "common").start()
+
+
+@pytest.fixture
+def common(one_agent: Any) -> Any:
+    """An agent with empty tables, for tests that do it no harm: to start one for each would take most of the time."""
+    with closing(one_agent.client()) as client:
+        client.execute("DELETE FROM rows", "DELETE FROM shared")
+    return one_agent
+
+
+@pytest.fixture
+def stage() -> Iterator[Stage]:
+    with closing(Stage()) as stage:
+        yield stage
+
+
 @pytest.fixture(params=["sync", "async"])
 def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
     """Makes clients of agents: each test runs with both kinds."""
@@ -34,7 +59,7 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
     with asyncio.Runner() as runner:
 
         def make(agent: Any, **options: Any) -> Any:
-            url = f"http://127.0.0.1:{agent.api_port}"
+            url = agent if isinstance(agent, str | list) else f"http://127.0.0.1:{agent.api_port}"
             clients.append(Client(url, **options) if request.param == "sync" else Blocking(runner, AsyncClient(url, **options)))
             return clients[-1]
 
@@ -44,28 +69,30 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
 
 
 class Blocking:
-    """An `AsyncClient`, or its rows, to be used like those of a `Client`."""
+    """An `AsyncClient`, its rows or a stream, to be used like those of a `Client`."""
 
     def __init__(self, runner: asyncio.Runner, target: Any) -> None:
         self._runner = runner
         self._target = target
 
-    def __getattr__(self, name: str) -> Callable[..., Any]:
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self._target, name)
+
         def call(*arguments: Any, **options: Any) -> Any:
-            answer = getattr(self._target, name)(*arguments, **options)
+            answer = found(*arguments, **options)
             if asyncio.iscoroutine(answer):
                 return self._runner.run(answer)
-            return Blocking(self._runner, answer) if isinstance(answer, AsyncRows) else self._iterate(answer)
+            return Blocking(self._runner, answer) if isinstance(answer, AsyncRows | AsyncGenerator) else answer
 
-        return call
+        return call if callable(found) else found
 
     def __iter__(self) -> Iterator[Any]:
-        return self._iterate(aiter(self._target))
+        return Blocking(self._runner, aiter(self._target))
 
-    def _iterate(self, events: AsyncGenerator[Any, None]) -> Iterator[Any]:
+    def __next__(self) -> Any:
         async def following() -> Any:
-            return await anext(events, self)
+            return await anext(self._target, self)
 
-        # One that is left early ends with the runner.
-        while (event := self._runner.run(following())) is not self:
-            yield event
+        if (event := self._runner.run(following())) is self:
+            raise StopIteration
+        return event

@@ -1,8 +1,6 @@
 """Both clients against a real agent."""
 
 import inspect
-import pathlib
-import re
 import socket
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -41,13 +39,14 @@ class Shared:
     data: bytes | None
 
 
-def test_values_come_back_as_they_were(agent: Any, connect: Connect) -> None:
-    client = connect(agent)
+def test_values_come_back_as_they_were(common: Any, connect: Connect) -> None:
+    client = connect(common)
     rows = [("a\u2028\u0085\n", 2**63 - 1, 1.0, b"\x00\xff"), ("é", -(2**63), -0.5, b""), ("none", None, None, None)]
     insert = "INSERT INTO shared (name, value, ratio, data) VALUES (?, ?, ?, ?)"
     done = client.execute([(insert, row) for row in rows])
-    assert (done.rows_affected, done.rows_affected_each, done.version) == (3, (1, 1, 1), 1)
+    assert (done.rows_affected, done.rows_affected_each) == (3, (1, 1, 1))
     assert isinstance(done.actor, UUID)
+    assert done.version
     query = client.query("SELECT * FROM shared ORDER BY rowid")
     assert query.all() == list(query) == rows
     assert query.into(Shared).all() == [Shared(*row) for row in rows]
@@ -58,16 +57,16 @@ def test_values_come_back_as_they_were(agent: Any, connect: Connect) -> None:
         query.one()
 
 
-def test_rows_come_as_they_are_read(agent: Any, connect: Connect) -> None:
+def test_rows_come_as_they_are_read(common: Any, connect: Connect) -> None:
     """An endless answer can be begun, and left."""
-    client = connect(agent)
+    client = connect(common)
     assert client.query(f"{ENDLESS} SELECT x FROM n").first() == (1,)
     assert client.query("SELECT 2").one() == (2,)
 
 
-def test_errors_say_what_and_where(agent: Any, connect: Connect) -> None:
-    client = connect(agent)
-    with pytest.raises(RequestFailed, match=rf"POST http://127.0.0.1:{agent.api_port}/v1/queries.*: no such table: absent") as query:
+def test_errors_say_what_and_where(common: Any, connect: Connect) -> None:
+    client = connect(common)
+    with pytest.raises(RequestFailed, match=rf"POST http://127.0.0.1:{common.api_port}/v1/queries.*: no such table: absent") as query:
         client.query("SELECT * FROM absent").all()
     assert query.value.status == 400
     with pytest.raises(RequestFailed, match="UNIQUE constraint failed") as transaction:
@@ -75,7 +74,7 @@ def test_errors_say_what_and_where(agent: Any, connect: Connect) -> None:
     assert transaction.value.status == 500
     assert client.query("SELECT * FROM rows").all() == []
     with pytest.raises(RequestFailed, match="interrupted"):
-        connect(agent, timeout=0.05).query(f"{ENDLESS} SELECT count(*) FROM n").all()
+        connect(common, timeout=0.05).query(f"{ENDLESS} SELECT count(*) FROM n").all()
 
 
 def test_no_agent(connect: Connect) -> None:
@@ -92,24 +91,24 @@ def test_token(workspace: Any, connect: Connect) -> None:
         connect(agent).health()
 
 
-def test_status(agent: Any, connect: Connect) -> None:
-    client = connect(agent)
+def test_status(common: Any, connect: Connect) -> None:
+    client = connect(common)
     client.execute("INSERT INTO rows (id) VALUES (1), (2)")
     assert client.table_stats("rows", "shared", "absent") == TableStats(2, ("absent",))
     assert client.health().gaps == 0
 
 
-def test_rows_of_transactions(agent: Any, connect: Connect) -> None:
-    client = connect(agent)
+def test_rows_of_transactions(common: Any, connect: Connect) -> None:
+    client = connect(common)
     insert = "INSERT INTO shared (name, data) VALUES (?, ?) RETURNING name, data"
     done = client.execute([(insert, ["a", b"\x01"]), "DELETE FROM rows", "SELECT count(*) FROM shared"])
     assert done.rows == [("a", b"\x01"), (1,)]
     assert done.rows_each == ((("a", b"\x01"),), (), ((1,),))
 
 
-def test_lists_and_dicts_are_json(agent: Any, connect: Connect) -> None:
+def test_lists_and_dicts_are_json(common: Any, connect: Connect) -> None:
     """Also a list that the agent would take for a blob."""
-    client = connect(agent)
+    client = connect(common)
     assert client.query("SELECT value FROM json_each(?)", [[1, 255]]).all() == [(1,), (255,)]
     assert client.query("SELECT :a ->> 'b', typeof(:a)", {"a": {"b": "é"}}).one() == ("é", "text")
 
@@ -141,12 +140,12 @@ class Losing(httpx.HTTPTransport):
         raise httpx.ReadError("lost", request=request)
 
 
-def test_a_lost_answer_comes_again(agent: Any, connect: Connect) -> None:
-    connect(agent).execute("INSERT INTO rows (id) VALUES (1)")
-    with Client(f"http://127.0.0.1:{agent.api_port}", transport=Losing()) as client:
+def test_a_lost_answer_comes_again(common: Any, connect: Connect) -> None:
+    connect(common).execute("INSERT INTO rows (id) VALUES (1)")
+    with Client(f"http://127.0.0.1:{common.api_port}", transport=Losing()) as client:
         done = client.execute("UPDATE rows SET number = number + 1 RETURNING number")
     assert (done.rows, done.repeated) == ([(1,)], True)
-    assert connect(agent).query("SELECT number FROM rows").one() == (1,)
+    assert connect(common).query("SELECT number FROM rows").one() == (1,)
 
 
 def test_transactions_outlive_their_agent(agent: Any, connect: Connect) -> None:
@@ -195,12 +194,3 @@ def test_both_clients_have_the_same_methods(blocking: type, other: type) -> None
         return {name: list(inspect.signature(each).parameters) for name, each in vars(kind).items() if callable(each) and name[0] != "_"}
 
     assert methods(blocking) == methods(other)
-
-
-def test_readme(workspace: Any) -> None:
-    """The first lines of the README work as they stand."""
-    agent = Agent(workspace, "readme", schema="CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT);").start()
-    text = pathlib.Path(__file__).parents[1].joinpath("README.md").read_text()
-    program = re.findall(r"```python\n(.*?)```", text, re.DOTALL)[0]
-    assert "http://127.0.0.1:8080" in program
-    exec(program.replace("http://127.0.0.1:8080", f"http://127.0.0.1:{agent.api_port}"), {})

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from patina_client import Change, ConnectionFailed, HistoryLost, Listening, Missing, Position, Reconnect, RequestFailed, Result, Unavailable
+from patina_client.messages import failure
 from patina_client.streams import Changes, Stream, Subscription, Updates
 
 BROKEN = ConnectionFailed("broken")
@@ -64,9 +65,9 @@ def test_changes() -> None:
     stream.pause(BROKEN)
     assert stream.request().path == "/v1/changes?after=12&tables=a%2Cb"
     assert tell(stream, {"position": 12}) == []
-    stream.pause(RequestFailed("gone", 400))
+    stream.pause(failure(400, b'{"error":"gone"}'))
     assert stream.request().path == "/v1/changes?tables=a%2Cb"
-    assert tell(stream, {"position": 20}) == [Position(20, restarted="gone")]
+    assert tell(stream, {"position": 20}) == [Position(20, restarted="gone (status 400)")]
 
 
 def test_updates_say_when_something_was_missed() -> None:
@@ -78,20 +79,25 @@ def test_updates_say_when_something_was_missed() -> None:
 
 
 @pytest.mark.parametrize("stream", [subscription(restart=True), Changes(None, (), Reconnect(), restart=True), Updates("t", Reconnect())])
-def test_first_request_is_not_repeated(stream: Stream[Any]) -> None:
-    for error in (BROKEN, Unavailable("busy", 503), RequestFailed("no such table", 400), RequestFailed("not found", 404)):
-        with pytest.raises(type(error)) as caught:
+def test_first_request_is_repeated_unless_it_is_refused(stream: Stream[Any]) -> None:
+    for error in (RequestFailed("no such table", 400), RequestFailed("not found", 404)):
+        with pytest.raises(RequestFailed) as caught:
             stream.pause(error)
         assert caught.value is error
+    twice = Reconnect(attempts=2)
+    stream.pause(BROKEN, twice)
+    stream.pause(Unavailable("busy", 503), twice)
+    with pytest.raises(ConnectionFailed):
+        stream.pause(BROKEN, twice)
 
 
 def test_pauses_are_bounded() -> None:
     stream = Updates("t", Reconnect(attempts=5, first_pause=1, longest_pause=5))
     tell(stream)
-    assert [stream.pause(BROKEN) for _ in range(5)] == [1, 2, 4, 5, 5]
+    assert all(longest / 2 <= stream.pause(BROKEN) <= longest for longest in (1, 2, 4, 5, 5))
     with pytest.raises(ConnectionFailed):
         stream.pause(BROKEN)
-    assert Reconnect().pause(10**6) == Reconnect().longest_pause
+    assert Reconnect().pause(10**6) <= Reconnect().longest_pause
 
 
 def test_refusal_ends_a_stream() -> None:

@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
-from patina_client import ConnectionFailed, NotOneRow, RequestFailed, Unavailable, UnexpectedAnswer, messages, values
-from patina_client.lines import LineReader, RowReader, as_objects, as_tuples, only
+from patina_client import ConnectionFailed, NotOneRow, RequestFailed, Unavailable, UnexpectedAnswer, messages, sql, values
+from patina_client.lines import LineReader, RowReader, only
+from patina_client.shapes import as_objects, as_tuples
 
 
 @pytest.mark.parametrize(
@@ -54,15 +55,42 @@ def test_lines_in_any_pieces() -> None:
 
 
 def test_rows() -> None:
-    reader = RowReader(as_tuples)
+    reader: RowReader[Any] = RowReader(as_tuples)
     data = b'{"columns":["a","b"]}\n{"row":[1,[9007199254740993,[1,2]]]}\n{"row":[2,[1.0,[]]]}\n'
-    assert list(reader.take(data)) == [(9007199254740993, b"\x01\x02"), (1.0, b"")]
+    assert list(reader.take(data)) == [[(9007199254740993, b"\x01\x02"), (1.0, b"")]]
     with pytest.raises(ConnectionFailed, match="rows are missing"):
         reader.finish()
     with pytest.raises(RequestFailed, match="interrupted"):
         list(reader.take(b'{"error":"interrupted"}\n'))
     assert list(reader.take(b'{"eoq":{"time":0.1}}\n')) == []
     reader.finish()
+
+
+def test_rows_in_any_pieces() -> None:
+    """Pieces with nothing but rows are read in another way than the others."""
+    cells: list[list[Any]] = [[1, 'a]}\n{"row":[', None], [[1, 2], "[", 1.5], [{"base64": "AP8="}, "é", -1], [2, "", 3]]
+    lines = [{"columns": ["a", "b", "c"]}, *({"row": [number, each]} for number, each in enumerate(cells)), {"eoq": {}}]
+    data = b"".join(values.encode(line) + b"\n" for line in lines).replace(b'{"row":[3', b'  {"row":[3')
+    for size in range(1, len(data) + 1):
+        reader: RowReader[Any] = RowReader(as_tuples)
+        found = [row for start in range(0, len(data), size) for batch in reader.take(data[start : start + size]) for row in batch]
+        reader.finish()
+        assert found == [(1, 'a]}\n{"row":[', None), (b"\x01\x02", "[", 1.5), (b"\x00\xff", "é", -1), (2, "", 3)]
+
+
+@pytest.mark.parametrize(
+    ("text", "verb", "has_rows"),
+    [
+        ("/* select */ update t set returning_ = 'returning' -- returning", "UPDATE", False),
+        ('INSERT INTO t ("returning") SELECT :returning', "INSERT", False),
+        ("delete from t returning(id)", "DELETE", True),
+        ("WITH replace (x) AS (SELECT 1), b AS (VALUES (2)) SELECT * FROM replace", "SELECT", True),
+        ("with a as (select ')') insert into t select * from a", "INSERT", False),
+        (" values (1)", "VALUES", True),
+    ],
+)
+def test_what_a_statement_does(text: str, verb: str, has_rows: bool) -> None:
+    assert (sql.words(text)[0], sql.gives_rows(text)) == (verb, has_rows)
 
 
 def test_only() -> None:
@@ -92,7 +120,7 @@ def test_columns_of_one_name() -> None:
 def test_failures(status: int, body: bytes, text: str) -> None:
     error = pickle.loads(pickle.dumps(messages.failure(status, body)))
     assert error.status == status
-    assert isinstance(error, Unavailable) == (status == 503)
+    assert isinstance(error, Unavailable) == (status >= 502)
     with pytest.raises(RequestFailed, match=text):
         raise error
 

@@ -1,6 +1,7 @@
 """Reads, writes and follows the database of a Patina agent."""
 
 from .async_client import AsyncClient, AsyncRows
+from .attempts import Reconnect
 from .client import Client, Rows
 from .errors import (
     ConnectionFailed,
@@ -9,24 +10,31 @@ from .errors import (
     OutcomeUnknown,
     PatinaError,
     RequestFailed,
+    RowsLost,
     Unavailable,
     UnexpectedAnswer,
+    WrongType,
 )
 from .events import Change, Listening, Missing, Position, Result, RowChange, Update
-from .messages import Durable, Health, TableStats, Transaction
-from .streams import Reconnect
-from .values import Parameter, Parameters, Row, Statement, Value
+from .following import AsyncEvents, Events
+from .lines import Table
+from .messages import Health, TableStats
+from .transactions import Durable, Transaction
+from .values import Many, Parameter, Parameters, Row, Statement, Value
 
 __all__ = [
     "AsyncClient",
+    "AsyncEvents",
     "AsyncRows",
     "Change",
     "Client",
     "ConnectionFailed",
     "Durable",
+    "Events",
     "Health",
     "HistoryLost",
     "Listening",
+    "Many",
     "Missing",
     "NotOneRow",
     "OutcomeUnknown",
@@ -40,11 +48,14 @@ __all__ = [
     "Row",
     "RowChange",
     "Rows",
+    "RowsLost",
     "Statement",
+    "Table",
     "TableStats",
     "Transaction",
     "Unavailable",
     "UnexpectedAnswer",
     "Update",
     "Value",
+    "WrongType",
 ]

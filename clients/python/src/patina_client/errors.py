@@ -6,27 +6,44 @@ class PatinaError(Exception):
 
 
 class ConnectionFailed(PatinaError):
-    """The agent could not be reached, or its answer broke off."""
+    """The agent could not be reached, or its answer broke off. A transaction has not run, unless this is an `OutcomeUnknown`."""
 
 
 class OutcomeUnknown(ConnectionFailed):
     """A transaction was sent, and no attempt was answered: it may be committed or not.
 
-    Look before you write again, or send it with a `key` of your own in the first place: then you can repeat it.
+    Look before you write again, or ask by sending it again: `execute(…, key=error.key, agent=error.agent)`.
     """
+
+    key: str | None = None
+    agent: str | None = None
+    """The URL of the only agent that knows the key."""
+
+
+class RowsLost(PatinaError):
+    """A transaction is committed, but its first answer was lost, and the agent has not kept the rows in it."""
 
 
 class RequestFailed(PatinaError):
-    """The agent answered with an error."""
+    """The agent answered with an error. A transaction has not run."""
+
+    _is_agents = False
+    """The answer has the form of the agent's errors, and so is not that of a proxy."""
+    _is_verdict = False
+    """The agent has looked for the key of a transaction: no earlier attempt is committed either."""
 
     def __init__(self, message: str, status: int = 200) -> None:
         super().__init__(message)
         self.status = status
         """The HTTP status; 200 when the error came in the middle of an answer."""
+        self.reason = message
+        """What the agent said, such as `no such table: notes`."""
+        self.code: str | None = None
+        """Of a stream that is refused: `history_lost` or `no_such_table`. Former agents say none."""
 
 
 class Unavailable(RequestFailed):
-    """The agent has too much to do, or is ending. Nothing was done; later, or at another agent, it may work."""
+    """The agent has too much to do or is ending, or a proxy does not reach it. Nothing was done; later, or elsewhere, it may work."""
 
 
 class UnexpectedAnswer(PatinaError):
@@ -35,6 +52,10 @@ class UnexpectedAnswer(PatinaError):
 
 class HistoryLost(PatinaError):
     """The agent cannot say what changed since a stream broke. Read everything again, or follow with `restart=True`."""
+
+
+class WrongType(PatinaError):
+    """A row does not fit the class that `typed` was given."""
 
 
 class NotOneRow(PatinaError):

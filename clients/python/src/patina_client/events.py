@@ -1,11 +1,15 @@
 """What streams tell. Each begins with an event that has `restarted`: None at first; later why it had to begin anew."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any, Literal
+import builtins
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeVar
 from uuid import UUID
 
-from .values import Row
+from .shapes import as_dicts, as_objects, as_typed
+from .values import NO_ADAPTERS, Adapters, Row
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +21,21 @@ class Result:
     """By their numbers, which they keep as long as they are in the result."""
     restarted: str | None = None
 
+    def dicts(self) -> dict[int, dict[str, Any]]:
+        """`rows`, each by the names of its columns."""
+        return self._made(as_dicts(self.columns))
+
+    def into(self, kind: Callable[..., T]) -> dict[int, T]:
+        """`rows`, as `Rows.into` makes them."""
+        return self._made(as_objects(kind)(self.columns))
+
+    def typed(self, kind: type[T], converters: Adapters = NO_ADAPTERS) -> dict[int, T]:
+        """`rows`, as `Rows.typed` makes them."""
+        return self._made(as_typed(kind, converters)(self.columns))
+
+    def _made(self, make: Callable[[Row], T]) -> dict[int, T]:
+        return {number: make(row) for number, row in self.rows.items()}
+
 
 @dataclass(frozen=True, slots=True)
 class Change:
@@ -27,6 +46,19 @@ class Change:
     """Of the row."""
     row: Row
     """Its values; of one that is deleted, the last ones."""
+    columns: tuple[str, ...] = field(default=(), compare=False, repr=False)
+
+    def dict(self) -> builtins.dict[str, Any]:
+        """`row`, by the names of its columns."""
+        return as_dicts(self.columns)(self.row)
+
+    def into(self, kind: Callable[..., T]) -> T:
+        """`row`, as `Rows.into` makes it."""
+        return as_objects(kind)(self.columns)(self.row)
+
+    def typed(self, kind: builtins.type[T], converters: Adapters = NO_ADAPTERS) -> T:
+        """`row`, as `Rows.typed` makes it."""
+        return as_typed(kind, converters)(self.columns)(self.row)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,91 +1,130 @@
-"""Reads answers that are streams of lines, and makes of a query's rows what a program wants. No IO."""
+"""Reads answers that are streams of lines. No IO."""
 
 import json
 from collections.abc import Callable, Iterator
-from typing import Any, Generic, TypeAlias, TypeVar
+from itertools import chain
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from .errors import ConnectionFailed, NotOneRow, RequestFailed
 from .messages import Request, unexpected
+from .shapes import Maker, as_dicts
 from .values import Row, row
 
 T = TypeVar("T")
 
-Maker: TypeAlias = Callable[[tuple[str, ...]], Callable[[Row], T]]
-"""Given the names of the columns, what makes something of a row."""
+_decode = json.JSONDecoder().decode
+_BLOBS = frozenset({list, dict})
+
+
+class Table(NamedTuple, Generic[T]):
+    """All that a query gives. It has its columns also when it has no rows."""
+
+    columns: tuple[str, ...]
+    rows: list[T]
 
 
 class LineReader:
-    """The lines of one answer, from the pieces in which they come. Each is a JSON object."""
+    """The lines of one answer, from the pieces in which they come. Each is a JSON object, or empty: a heartbeat."""
 
     def __init__(self) -> None:
         self._begun: list[bytes] = []
 
     def take(self, data: bytes) -> Iterator[dict[str, Any]]:
-        # Only a line feed ends a line: JSON may hold the other line breaks, at which `iter_lines` of httpx would cut.
-        first, *others = data.split(b"\n")
-        self._begun.append(first)
-        if others:
-            whole = [b"".join(self._begun), *others[:-1]]
-            self._begun = [others[-1]]
-            yield from map(_message, whole)
+        return _messages(self.whole_lines(data))
+
+    def whole_lines(self, data: bytes) -> bytes:
+        """Without the end of the last one. Only a line feed ends a line: JSON may hold the other line breaks."""
+        lines, end, rest = data.rpartition(b"\n")
+        if end and self._begun:
+            lines, self._begun = b"".join([*self._begun, lines]), []
+        if rest:
+            self._begun.append(rest)
+        return lines
 
 
-def _message(line: bytes) -> dict[str, Any]:
-    try:
-        message = json.loads(line)
-    except ValueError:
-        raise unexpected(line) from None
-    match message:
-        case {"error": reason}:
-            raise RequestFailed(str(reason))
-        case dict():
-            return message
-    raise unexpected(line)
+def _messages(lines: bytes) -> Iterator[dict[str, Any]]:
+    for line in lines.split(b"\n"):
+        if not line or line.isspace():
+            continue
+        try:
+            message = _decode(line.decode())
+        except (ValueError, RecursionError):
+            raise unexpected(line) from None
+        if type(message) is not dict:
+            raise unexpected(line)
+        if "error" in message:
+            raise RequestFailed(str(message["error"]))
+        yield message
 
 
 class RowReader(Generic[T]):
-    """The rows of one answer."""
+    """The rows of one answer, as many at once as have come."""
 
     def __init__(self, maker: Maker[T]) -> None:
-        self._lines = LineReader()
         self._maker = maker
+        self.begin()
+
+    def begin(self) -> None:
+        self.columns: tuple[str, ...] | None = None
+        self._lines = LineReader()
         self._make: Callable[[Row], T] | None = None
         self._is_whole = False
 
-    def take(self, data: bytes) -> Iterator[T]:
-        for message in self._lines.take(data):
-            match message:
-                case {"row": [_, cells]} if self._make:
-                    yield self._make(row(cells))
-                case {"columns": names}:
-                    self._make = self._maker(tuple(names))
-                case {"eoq": _}:
+    def take(self, data: bytes) -> Iterator[list[T]]:
+        lines = self._lines.whole_lines(data)
+        if self.columns is not None and (rows := _only_rows(lines)):
+            yield from self._made(rows)
+            return
+        rows = []
+        try:
+            for message in _messages(lines):
+                if "row" in message and self.columns is not None:
+                    rows.append(_row(message))
+                elif type(message.get("columns")) is list:
+                    self.columns = tuple(message["columns"])
+                    self._make = self._maker(self.columns)
+                elif "eoq" in message:
                     self._is_whole = True
-                case _:
+                else:
                     raise unexpected(message)
+        except RequestFailed:
+            yield from self._made(rows)
+            raise
+        yield from self._made(rows)
 
     def finish(self) -> None:
         if not self._is_whole:
             raise ConnectionFailed("the answer broke off, and rows are missing: query again")
 
+    def _made(self, rows: list[Any]) -> Iterator[list[T]]:
+        if self._make and self._maker is not as_dicts:
+            # The program's own code runs only for rows that it asks for.
+            yield from ([self._make(each)] for each in rows)
+        elif rows:
+            yield list(map(self._make, rows)) if self._make else rows
 
-def as_tuples(_: tuple[str, ...]) -> Callable[[Row], Row]:
-    return lambda values: values
+
+def _row(message: dict[str, Any]) -> Row:
+    try:
+        return row(message["row"][1])
+    except (ValueError, TypeError, LookupError):
+        raise unexpected(message) from None
 
 
-def as_objects(kind: Callable[..., T]) -> Maker[T]:
-    """Calls `kind` with the columns as named arguments."""
-
-    def maker(columns: tuple[str, ...]) -> Callable[[Row], T]:
-        if len(set(columns)) < len(columns):
-            raise ValueError(f"two columns have the same name in {columns}: name them apart with AS")
-        return lambda values: kind(**dict(zip(columns, values, strict=True)))
-
-    return maker
+def _only_rows(lines: bytes) -> list[Row] | None:
+    """One call of the JSON reader for all lines costs a fraction of one for each. None where there is anything but rows."""
+    if not lines.startswith(b'{"row":[') or not lines.endswith(b"]}"):
+        return None
+    try:
+        # Numbers and cells in turn. No text has a line feed, so what is replaced stands between lines.
+        found = _decode(lines[7:-1].replace(b']}\n{"row":[', b",").decode())[1::2]
+        return list(map(tuple if _BLOBS.isdisjoint(map(type, chain.from_iterable(found))) else row, found))
+    except (ValueError, TypeError, LookupError, RecursionError):
+        return None
 
 
 def only(rows: list[T], request: Request) -> T:
-    """The one of the first two rows."""
+    """The one of the first rows."""
     if len(rows) != 1:
         found = "more than one row" if rows else "no row"
         raise NotOneRow(f"{found}, where exactly one must be: {(request.body or b'').decode():.200}")

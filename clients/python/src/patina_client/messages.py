@@ -1,67 +1,47 @@
 """What is asked of an agent, and what it answers. No IO."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cache, lru_cache
 from re import fullmatch
 from secrets import token_hex
-from typing import Any
+from typing import Any, Literal, NamedTuple
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
+from . import values
 from .errors import RequestFailed, Unavailable, UnexpectedAnswer
-from .values import Parameters, Row, Statement, encode, row, statement, statements
+from .sql import gives_rows
+from .transactions import Durable as Durable
+from .transactions import LostRows
+from .transactions import Transaction as Transaction
+from .values import NO_ADAPTERS, Adapters, Checked, Many, Parameters, Row, encode, row
 
 GRACE = 5.0
 """Seconds that an agent has to say that something took too long. Then the client gives up by itself."""
 
+NOTHING = Transaction(0, (), None, UUID(int=0))
+"""Of a statement that was to run for each of no rows."""
 
-@dataclass(frozen=True, slots=True)
-class Request:
+
+class Request(NamedTuple):
+    kind: Literal["read", "write", "status", "stream"]
     method: str
     path: str
     body: bytes | None = None
     silence: float | None = None
     """Seconds without a byte after which the client gives up; None: it waits for ever."""
+    patience: float | None = None
+    """Seconds that attempts may have taken together for another one to be made."""
     key: str | None = None
     """Of a transaction: under the same key it runs once, however often it is sent."""
-
-
-@dataclass(frozen=True, slots=True)
-class Durable:
-    """How far a transaction had spread when its answer was sent."""
-
-    enough: bool
-    """Whether as many nodes have it as `wait` asked for."""
-    has: tuple[UUID, ...]
-    """The other nodes that have it on their disks."""
-    missing: tuple[UUID, ...]
-    """Those that were asked and have not said so. It gets there later."""
-
-
-@dataclass(frozen=True, slots=True)
-class Transaction:
-    """A transaction that is committed."""
-
-    rows_affected: int
-    """By all statements together."""
-    rows_affected_each: tuple[int, ...]
-    """By each statement."""
-    version: int | None
-    """Which of the actor's versions it is; None when no replicated row changed."""
-    actor: UUID
-    """The node that wrote it."""
-    rows_each: tuple[tuple[Row, ...], ...] = ()
-    """What each statement gave: a SELECT, or one with RETURNING."""
-    repeated: bool = False
-    """Whether it had run already, under the same key."""
-    durable: Durable | None = None
-    """Who else has it; None unless `wait` asked for that."""
+    former: Callable[[], bytes] | None = None
+    """The body for agents that do not know the form of `body`."""
 
     @property
-    def rows(self) -> list[Row]:
-        """What all statements together gave. Over 64 KiB it is missing from an answer that was repeated."""
-        return [row for rows in self.rows_each for row in rows]
+    def lasts(self) -> bool:
+        return self.kind == "stream"
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,70 +68,94 @@ class TableStats:
     """Those that there are not."""
 
 
-def execute(
-    sql: str | Iterable[Statement], params: Parameters, timeout: float | None, key: str | None, wait: int | str, wait_timeout: float
-) -> Request:
+def execute(body: list[Checked], timeout: float | None, key: str | None, wait: int | str, wait_timeout: float) -> Request:
     key = token_hex(16) if key is None else key
     if not fullmatch("[!-~]{1,255}", key):
         raise ValueError(f"key is {key!r}, but must be 1 to 255 ASCII characters without blanks")
-    body = statements(sql, params)
     waiting = {"wait": wait, "wait_timeout": wait_timeout} if wait else {}
-    silence = None if timeout is None else timeout * len(body) + (wait_timeout if wait else 0) + GRACE
-    path = _path("/v1/transactions", timeout=timeout or 0, **waiting)
-    return Request("POST", path, encode(body), silence, key)
+    patience = None if timeout is None else timeout * len(body) + (wait_timeout if wait else 0)
+    silence = None if patience is None else patience + GRACE
+    path = _path("/v1/transactions", timeout=timeout or 0, **waiting, blobs="base64")
+    if not any(map(values.gains_by_compact, body)):
+        return Request("write", "POST", path, encode(body), silence, patience, key)
+    compact = b"[" + b",".join(map(values.compact, body)) + b"]"
+    return Request("write", "POST", path, compact, silence, patience, key, cache(lambda: encode(values.one_by_one(body))))
 
 
-def query(sql: str, params: Parameters, timeout: float | None, after: Transaction | Iterable[Transaction] = ()) -> Request:
-    seen = [after] if isinstance(after, Transaction) else after
-    versions = ",".join(f"{each.actor.hex}:{each.version}" for each in seen if each.version is not None)
-    # The agent waits as long for the transactions as then for a row.
-    silence = None if timeout is None else timeout * (2 if versions else 1) + GRACE
-    return Request("POST", _path("/v1/queries", timeout=timeout or 0, after=versions or None), encode(statement(sql, params)), silence)
+def is_nothing(body: list[Checked]) -> bool:
+    return bool(body) and all(isinstance(each, Many) and not each.params for each in body)
+
+
+def query(
+    sql: str, params: Parameters, timeout: float | None, after: Transaction | Iterable[Transaction] = (), adapters: Adapters = NO_ADAPTERS
+) -> Request:
+    path, silence = _query_path(timeout), None if timeout is None else timeout + GRACE
+    if after:
+        seen = [after] if isinstance(after, Transaction) else after
+        if versions := ",".join(f"{each.actor.hex}:{each.version}" for each in seen if each.version is not None):
+            # The agent waits as long for the transactions as then for a row.
+            path, silence = f"{path}&{urlencode({'after': versions})}", None if timeout is None else 2 * timeout + GRACE
+    body = values.statement(sql, params, adapters)
+    if values.gains_by_compact(body):
+        return Request("read", "POST", path, values.compact(body), silence, timeout, former=cache(lambda: encode(body)))
+    return Request("read", "POST", path, encode(body), silence, timeout)
+
+
+@lru_cache(maxsize=16)
+def _query_path(timeout: float | None) -> str:
+    return _path("/v1/queries", timeout=timeout or 0, blobs="base64")
 
 
 def health(timeout: float | None) -> Request:
-    return Request("GET", "/v1/health", silence=timeout)
+    return Request("status", "GET", "/v1/health", None, timeout, timeout)
 
 
 def ready(timeout: float | None) -> Request:
-    return Request("GET", "/v1/ready", silence=timeout)
+    return Request("status", "GET", "/v1/ready", None, timeout, timeout)
 
 
 def table_stats(tables: Iterable[str], timeout: float | None) -> Request:
-    return Request("POST", "/v1/table_stats", encode({"tables": list(tables)}), timeout)
+    return Request("status", "POST", "/v1/table_stats", encode({"tables": list(tables)}), timeout, timeout)
 
 
 def subscribe(body: bytes) -> Request:
-    return Request("POST", "/v1/subscriptions", body)
+    return Request("stream", "POST", "/v1/subscriptions", body)
 
 
 def resume(subscription: str, change: int) -> Request:
-    return Request("GET", f"/v1/subscriptions/{quote(subscription, safe='')}?from={change}&skip_rows=true")
+    return Request("stream", "GET", f"/v1/subscriptions/{quote(subscription, safe='')}?from={change}&skip_rows=true")
 
 
 def updates(table: str) -> Request:
-    return Request("POST", f"/v1/updates/{quote(table, safe='')}")
+    return Request("stream", "POST", f"/v1/updates/{quote(table, safe='')}")
 
 
 def changes(after: int | None, tables: Iterable[str]) -> Request:
-    return Request("GET", _path("/v1/changes", after=after, tables=",".join(tables) or None))
+    return Request("stream", "GET", _path("/v1/changes", after=after, tables=",".join(tables) or None))
 
 
-def read_transaction(body: bytes) -> Transaction:
-    match _json(body):
-        case {"results": results, "version": version, "actor_id": actor} as answer:
-            each = tuple(result["rows_affected"] for result in results)
-            rows = tuple(tuple(map(row, result.get("rows", ()))) for result in results)
-            nodes = answer.get("durable")
-            durable = nodes and Durable(nodes["enough"], tuple(map(UUID, nodes["has"])), tuple(map(UUID, nodes["missing"])))
-            return Transaction(sum(each), each, version, UUID(actor), rows, answer.get("repeated", False), durable)
-    raise unexpected(body)
+def read_transaction(body: bytes, sent: Sequence[Checked] = ()) -> Transaction:
+    try:
+        answer = json.loads(body)
+        results, is_repeated = answer["results"], answer.get("repeated", False)
+        each = tuple(result["rows_affected"] for result in results)
+        rows: list[tuple[Row, ...]] = [LostRows() if one.get("rows_lost") else tuple(map(row, one.get("rows", ()))) for one in results]
+        if is_repeated and not any("columns" in one or "rows" in one or "rows_lost" in one for one in results):
+            # A former agent leaves the rows out without a word, and then those of all statements.
+            has_rows = cache(gives_rows)
+            rows = [LostRows() if has_rows(sql) else () for sql, _ in values.one_by_one(sent)]
+        nodes = answer.get("durable")
+        durable = nodes and Durable(nodes["enough"], tuple(map(UUID, nodes["has"])), tuple(map(UUID, nodes["missing"])))
+        columns = tuple(tuple(result.get("columns", ())) for result in results)
+        return Transaction(sum(each), each, answer["version"], UUID(answer["actor_id"]), tuple(rows), is_repeated, durable, columns)
+    except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
+        raise unexpected(body) from None
 
 
 def read_health(body: bytes) -> Health:
     match _json(body):
-        case {"response": dict(values)} if values.keys() >= set(Health.__slots__):
-            return Health(**{name: values[name] for name in Health.__slots__})
+        case {"response": dict(numbers)} if numbers.keys() >= set(Health.__slots__):
+            return Health(**{name: numbers[name] for name in Health.__slots__})
     raise unexpected(body)
 
 
@@ -164,16 +168,23 @@ def read_table_stats(body: bytes) -> TableStats:
 
 def failure(status: int, body: bytes) -> RequestFailed:
     """The error that an answer with another status than 200 stands for."""
-    match _json(body):
-        case {"error": reason} | {"results": [{"error": reason}]}:
-            text = str(reason)
+    match answer := _json(body):
+        case {"error": said} | {"results": [{"error": said}]}:
+            # The agent has found the key of a transaction that is committed, and cannot say what that has done.
+            reason, is_agents = str(said), status <= 503 and status != 502 and "the answer under the idempotency key" not in str(said)
         case _:
-            text = body.decode(errors="replace").strip() or "no reason was given"
+            reason = body[:2000].decode(errors="replace").strip()
+            is_agents = status == 503 and (not reason or reason.startswith(("max concurrency", "too many")))
+    text = reason or "no reason was given"
     if status == 401:
         text = "the agent wants a token, and not this one: pass that of its api.authorization"
-    if status == 503:
-        return Unavailable(f"{text} (status 503): try again later, or at another agent", status)
-    return RequestFailed(f"{text} (status {status})", status)
+    if status in (502, 503, 504):
+        error: RequestFailed = Unavailable(f"{text} (status {status}): try again later, or at another agent", status)
+    else:
+        error = RequestFailed(f"{text} (status {status})", status)
+    error.reason, error.code = reason, answer.get("code") if isinstance(answer, dict) else None
+    error._is_agents, error._is_verdict = is_agents, is_agents and status in (422, 500)
+    return error
 
 
 def unexpected(message: object) -> UnexpectedAnswer:
@@ -183,7 +194,7 @@ def unexpected(message: object) -> UnexpectedAnswer:
 def _json(body: bytes) -> Any:
     try:
         return json.loads(body)
-    except ValueError:
+    except (ValueError, RecursionError):
         return None
 
 

@@ -2,33 +2,19 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Generic, TypeVar
 from uuid import UUID
 
 from . import messages
+from .attempts import RESEND
+from .attempts import Reconnect as Reconnect
 from .errors import ConnectionFailed, HistoryLost, PatinaError, RequestFailed, Unavailable
 from .events import Change, Listening, Missing, Position, Result, RowChange, Update
 from .messages import Request
-from .values import Parameters, Row, cell, encode, row, statement
+from .values import NO_ADAPTERS, Adapters, Parameters, Row, cell, encode, row, statement
 
 E = TypeVar("E")
-
-
-@dataclass(frozen=True, slots=True)
-class Reconnect:
-    """How often what broke is tried again, and the seconds in between: they double from the first to the longest.
-
-    The defaults give an agent two minutes to come back. A stream counts anew with each connection.
-    """
-
-    attempts: int = 30
-    first_pause: float = 0.1
-    longest_pause: float = 5.0
-
-    def pause(self, attempt: int) -> float:
-        return min(self.first_pause * 2 ** min(attempt - 1, 30), self.longest_pause)
 
 
 class Stream(ABC, Generic[E]):
@@ -39,8 +25,20 @@ class Stream(ABC, Generic[E]):
         self._restart = restart
         self._attempts = 0
         self._has_begun = False
-        """An agent that was never there is none that restarts: the first request is not repeated."""
+        """An agent that was never there may be starting, but is not waited for as long as one that restarts."""
         self._restarted: str | None = None
+        self.agent: str | None = None
+        """The URL of the one whose place it has: no other knows what that means."""
+        self.broken: PatinaError | None = None
+
+    @property
+    def may_move(self) -> bool:
+        """Whether it may begin anew at another agent."""
+        return self._restart or self.request() == self.first_request()
+
+    @abstractmethod
+    def first_request(self) -> Request:
+        """Asks for the stream from its beginning."""
 
     @abstractmethod
     def request(self) -> Request:
@@ -48,7 +46,8 @@ class Stream(ABC, Generic[E]):
 
     def open(self, headers: Mapping[str, str]) -> Iterable[E]:
         """The agent has accepted the request."""
-        self._attempts = 0
+        if self._has_begun:  # Else an answer that always breaks off before its first event would be asked for for ever.
+            self._attempts = 0
         return ()
 
     @abstractmethod
@@ -63,25 +62,30 @@ class Stream(ABC, Generic[E]):
     def forget(self) -> None:
         """The next request begins anew."""
 
-    def pause(self, error: PatinaError) -> float:
+    def begin_anew(self, reason: str) -> None:
+        if self._has_begun or self.request() != self.first_request():
+            self._restarted = reason
+        self.forget()
+
+    def pause(self, error: PatinaError, at_first: Reconnect = RESEND) -> float:
         """How many seconds after an error to send the next request. Raises when there is no going on."""
         if self.is_lost(error):
             if not self._restart:
                 raise HistoryLost(f"{error}. Changes may be lost: read everything again, or pass restart=True") from error
-            self._restarted = str(error)
-            self.forget()
-        elif not self._has_begun or not isinstance(error, ConnectionFailed | Unavailable):
-            raise error
+            self.begin_anew(str(error))
+        elif not isinstance(error, ConnectionFailed | Unavailable):
+            raise error from error.__cause__
+        reconnect = self._reconnect if self._has_begun else at_first
         self._attempts += 1
-        if self._attempts > self._reconnect.attempts:
-            raise error
-        return self._reconnect.pause(self._attempts)
+        if self._attempts > reconnect.attempts:
+            raise error from error.__cause__
+        return reconnect.pause(self._attempts)
 
 
 class Subscription(Stream[Result | Change]):
-    def __init__(self, sql: str, params: Parameters, reconnect: Reconnect, *, restart: bool) -> None:
+    def __init__(self, sql: str, params: Parameters, reconnect: Reconnect, *, restart: bool, adapters: Adapters = NO_ADAPTERS) -> None:
         super().__init__(reconnect, restart=restart)
-        self._query = encode(statement(sql, params))
+        self._query = encode(statement(sql, params, adapters))
         self._id: str | None = None
         """None until there is a result to go on from."""
         self._offered_id = ""
@@ -90,8 +94,11 @@ class Subscription(Stream[Result | Change]):
         self._rows: dict[int, Row] = {}
         """Those that are being received."""
 
+    def first_request(self) -> Request:
+        return messages.subscribe(self._query)
+
     def request(self) -> Request:
-        return messages.subscribe(self._query) if self._id is None else messages.resume(self._id, self._last_change)
+        return self.first_request() if self._id is None else messages.resume(self._id, self._last_change)
 
     def open(self, headers: Mapping[str, str]) -> Iterable[Result | Change]:
         self._offered_id = headers.get("corro-query-id", "")
@@ -103,13 +110,14 @@ class Subscription(Stream[Result | Change]):
                 if change != self._last_change + 1:
                     raise HistoryLost(f"change {change} of the subscription follows {self._last_change}")
                 self._last_change = change
-                return [Change(kind, number, row(cells))]
+                return [Change(kind, number, row(cells), self._columns)]
             case {"row": [number, cells]}:
                 self._rows[number] = row(cells)
             case {"columns": names}:
                 self._columns, self._rows = tuple(names), {}
             case {"eoq": {"change_id": change}}:
                 self._id, self._last_change, self._has_begun = self._offered_id, change, True
+                self._attempts = 0
                 rows, self._rows = self._rows, {}
                 return [Result(self._columns, MappingProxyType(rows), self._restarted)]
             case _:
@@ -126,9 +134,12 @@ class Subscription(Stream[Result | Change]):
 class Changes(Stream[Position | RowChange | Missing]):
     def __init__(self, after: int | None, tables: Iterable[str], reconnect: Reconnect, *, restart: bool) -> None:
         super().__init__(reconnect, restart=restart)
-        self._tables = tuple(tables)
+        self._tables = (tables,) if isinstance(tables, str) else tuple(tables)
         self._last = after
         self._has_position = False
+
+    def first_request(self) -> Request:
+        return messages.changes(None, self._tables)
 
     def request(self) -> Request:
         return messages.changes(self._last, self._tables)
@@ -155,7 +166,7 @@ class Changes(Stream[Position | RowChange | Missing]):
                 event = Position(id, self._restarted)
             case _:
                 raise messages.unexpected(message)
-        self._last, self._has_begun = event.id, True
+        self._last, self._has_begun, self._attempts = event.id, True, 0
         if isinstance(event, Position):
             if self._has_position:
                 return ()
@@ -163,7 +174,11 @@ class Changes(Stream[Position | RowChange | Missing]):
         return [event]
 
     def is_lost(self, error: PatinaError) -> bool:
-        return self._last is not None and _has_status(error, 200, 400)
+        if self._last is None or not isinstance(error, RequestFailed):
+            return False
+        if error.code:
+            return error.code == "history_lost"
+        return error.status == 200 or (error.status == 400 and error._is_agents and not error.reason.startswith("no such table"))
 
     def forget(self) -> None:
         self._last, self._has_position = None, False
@@ -176,8 +191,11 @@ class Updates(Stream[Listening | Update]):
         super().__init__(reconnect, restart=True)
         self._table = table
 
-    def request(self) -> Request:
+    def first_request(self) -> Request:
         return messages.updates(self._table)
+
+    def request(self) -> Request:
+        return self.first_request()
 
     def open(self, headers: Mapping[str, str]) -> Iterable[Listening | Update]:
         self._has_begun = True

@@ -1,0 +1,115 @@
+"""What is known after a request has failed, and whether and where it is sent again. docs/failures.md has the table. No IO."""
+
+from dataclasses import dataclass
+from random import SystemRandom
+
+from .agents import Agent, Agents
+from .errors import ConnectionFailed, OutcomeUnknown, PatinaError, RequestFailed, Unavailable, UnexpectedAnswer
+from .messages import Request
+from .ways import Break
+
+_chance = SystemRandom()  # Processes that were forked, or that seed `random` alike, must differ too.
+
+
+@dataclass(frozen=True, slots=True)
+class Reconnect:
+    """How often what broke is tried again, and the seconds in between: they double from the first to the longest.
+
+    Chance takes up to half of each away, so that the clients of an agent do not all come back at once. The defaults give an agent about
+    two minutes. A stream counts anew with each connection. With several agents, an attempt is one at each.
+    """
+
+    attempts: int = 40
+    first_pause: float = 0.1
+    longest_pause: float = 5.0
+
+    def pause(self, attempt: int) -> float:
+        return min(self.first_pause * 2.0 ** min(attempt - 1, 30), self.longest_pause) * _chance.uniform(0.5, 1)
+
+
+RESEND = Reconnect(attempts=10, longest_pause=1.5)
+"""Five to ten seconds are enough for an agent that restarts, and not too long to learn that there is none."""
+
+ONCE = Reconnect(attempts=0)
+
+
+class _Garbled(OutcomeUnknown, UnexpectedAnswer):
+    """Status 200, and no result."""
+
+
+def told(error: Break | PatinaError, agent: Agent, request: Request) -> PatinaError:
+    """The error for a program, which says where it happened."""
+    where = f"{request.method} {agent.url}{request.path.partition('?')[0]}"
+    if isinstance(error, Break):
+        failed = ConnectionFailed(f"{where}: the connection broke ({error}): try again" if error.was_sent else f"{where}: {error}")
+        failed.__cause__ = error.__cause__
+        return failed
+    error.args = (f"{where}: {error}",)
+    return error
+
+
+def may_pass(error: Break | PatinaError) -> bool:
+    return not error.is_final if isinstance(error, Break) else isinstance(error, ConnectionFailed | Unavailable)
+
+
+class Attempts:
+    """A read or a transaction on its way. It goes to `agent`; after an error it waits for `pause` seconds, and goes there again."""
+
+    def __init__(self, agents: Agents, request: Request, resend: Reconnect, only: Agent | None) -> None:
+        self.agent = only or agents.current
+        self.unknown: OutcomeUnknown | None = None
+        """Once an attempt may have run, this is the outcome, whatever later ones meet, until the agent says what became of it."""
+        self._agents = agents
+        self._request = request
+        self._resend = resend
+        self._choices = 1 if only else len(agents.all)
+        self._tried = 0
+        """Agents in this round."""
+        self._rounds = 0
+        self._seconds = 0.0
+
+    def pause(self, error: Break | PatinaError, seconds: float) -> float:
+        """Raises when it is of no use, or the attempts or the time are used up. `seconds` is how long this one took."""
+        request, failed = self._request, self.agent
+        may_have_run = request.key is not None and _may_have_run(error)
+        if may_have_run:
+            self.unknown = _unknown(error, failed, request)
+        elif isinstance(error, RequestFailed) and error._is_verdict:
+            self.unknown = None
+        goes_on = may_pass(error) or (may_have_run and not isinstance(error, Break))
+        if goes_on and self._choices > 1:
+            following = self._agents.after(failed)
+            if self.unknown:
+                self._choices = 1  # No other knows the key.
+            else:
+                self.agent = following
+        self._seconds += seconds
+        self._tried += 1
+        if goes_on and self._tried < self._choices:
+            return 0
+        self._tried = 0
+        self._rounds += 1
+        is_late = (isinstance(error, Break) and error.is_silence) or (request.patience is not None and self._seconds >= request.patience)
+        if goes_on and not is_late and self._rounds <= self._resend.attempts:
+            return self._resend.pause(self._rounds)
+        if self.unknown and not may_have_run:
+            self.unknown.add_note(f"The last attempt: {error}")
+        outcome = self.unknown or told(error, failed, request)
+        raise outcome from outcome.__cause__
+
+
+def _may_have_run(error: Break | PatinaError) -> bool:
+    if isinstance(error, RequestFailed):
+        return error.status >= 500 and not error._is_agents
+    return error.was_sent if isinstance(error, Break) else True
+
+
+def _unknown(error: Break | PatinaError, agent: Agent, request: Request) -> OutcomeUnknown:
+    reason = f"status {error.status}: {error.reason:.200}" if isinstance(error, RequestFailed) else str(error)
+    unknown = (_Garbled if isinstance(error, UnexpectedAnswer) else OutcomeUnknown)(
+        f"POST {agent.url}/v1/transactions: no answer ({reason}): the transaction may be committed or not: "
+        f"look before you write again, or send it to the same agent with key={request.key!r}"
+    )
+    unknown.key, unknown.agent = request.key, agent.url
+    unknown.__cause__ = error.__cause__ if isinstance(error, Break) else error
+    return unknown

@@ -1,0 +1,350 @@
+"""DB-API 2.0 (PEP 249). An agent runs a transaction at once or not at all, and nobody can keep one open. So there are two ways:
+
+- By default what is written is gathered, and `commit` sends it as one transaction; `rollback` drops it. Until then nothing is known of it:
+  `rowcount` is -1, and to read, or to write with RETURNING, is a `NotSupportedError`.
+- With `autocommit` each statement is committed at once, and has its rows, `rowcount` and `lastrowid`. A `rollback` that would have to take
+  something back is a `NotSupportedError`.
+"""
+
+import builtins
+import datetime
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import contextmanager
+from itertools import chain, islice
+from typing import Any, Self
+
+from . import errors, sql, values
+from .addresses import DEFAULT_URL
+from .client import Client
+from .lines import RowReader
+from .shapes import as_tuples
+from .transactions import Transaction
+from .values import Checked, Many, Parameters, Row
+from .waiting import each, run
+
+apilevel = "2.0"
+threadsafety = 1
+paramstyle = "qmark"
+"""`:name` with a mapping works as well."""
+
+sqlite_version_info = (3, 40, 0)
+"""The oldest SQLite that an agent has."""
+
+GATHERED_STATEMENTS = 1_000_000
+"""That a connection keeps for its next commit. An agent takes fewer at once."""
+
+
+class Warning(builtins.Warning):  # noqa: A001 - the name is PEP 249's
+    """Something has not done what its name says."""
+
+
+class Error(errors.PatinaError):
+    """Its `__cause__` is the error of the client, where there is one."""
+
+
+class InterfaceError(Error):
+    """The connection or the cursor is closed."""
+
+
+class DatabaseError(Error):
+    """The base of the others."""
+
+
+class DataError(DatabaseError):
+    """A value does not fit SQLite."""
+
+
+class OperationalError(DatabaseError):
+    """The agent is not reached, or cannot do it now."""
+
+
+class CommitUnknown(OperationalError, errors.OutcomeUnknown):
+    """The transaction may be committed or not, and no rollback changes that."""
+
+
+class RowsLost(OperationalError, errors.RowsLost):
+    """The statement is committed, and what it has returned is gone. After errors other than these two, nothing has run."""
+
+
+class IntegrityError(DatabaseError):
+    """A constraint has failed."""
+
+
+class InternalError(DatabaseError):
+    """Is never raised."""
+
+
+class ProgrammingError(DatabaseError):
+    """The statement or its parameters are wrong."""
+
+
+class NotSupportedError(DatabaseError):
+    """An agent cannot do that; the text says what to do in its place."""
+
+
+Date, Time, Timestamp, Binary = datetime.date, datetime.time, datetime.datetime, bytes
+DateFromTicks, TimestampFromTicks = datetime.date.fromtimestamp, datetime.datetime.fromtimestamp
+
+
+def TimeFromTicks(ticks: float) -> datetime.time:  # noqa: N802 - the name is PEP 249's
+    return TimestampFromTicks(ticks).time()
+
+
+STRING, BINARY, NUMBER, DATETIME, ROWID = "STRING", "BINARY", "NUMBER", "DATETIME", "ROWID"
+"""In SQLite values have types, and columns of results have none: `description` says None, as that of `sqlite3` does."""
+
+_WRONG_STATEMENT = ("no such ", "syntax error", "has no column", "parameter", "not allowed", "values for", "ambiguous", "incomplete input")
+
+
+@contextmanager
+def _translated() -> Iterator[None]:
+    try:
+        yield
+    except Error:
+        raise
+    except errors.OutcomeUnknown as error:
+        unknown = CommitUnknown(str(error))
+        unknown.key, unknown.agent = error.key, error.agent
+        raise unknown from error
+    except errors.RequestFailed as error:
+        if "constraint failed" in error.reason:
+            raise IntegrityError(str(error)) from error
+        is_wrong = error.status == 400 or (error.status == 500 and any(words in error.reason for words in _WRONG_STATEMENT))
+        raise (ProgrammingError if is_wrong else OperationalError)(str(error)) from error
+    except errors.PatinaError as error:
+        raise OperationalError(str(error)) from error
+    except TypeError as error:
+        raise ProgrammingError(str(error)) from error
+    except ValueError as error:
+        raise DataError(str(error)) from error
+
+
+def connect(url: str | Iterable[str] = DEFAULT_URL, *, autocommit: bool = False, **options: Any) -> "Connection":
+    """The options are those of `Client`. Nothing is sent before the first statement."""
+    return Connection(Client(url, **options), autocommit=autocommit)
+
+
+class Connection:
+    """As a context it commits, or after an error rolls back, and is then closed."""
+
+    Warning, Error, InterfaceError, DatabaseError, DataError = Warning, Error, InterfaceError, DatabaseError, DataError
+    OperationalError, IntegrityError, InternalError = OperationalError, IntegrityError, InternalError
+    ProgrammingError, NotSupportedError = ProgrammingError, NotSupportedError
+
+    def __init__(self, client: Client, *, autocommit: bool = False) -> None:
+        self.client = client
+        self.closed = False
+        self._autocommit = autocommit
+        self._gathered: list[Checked] = []
+        self._count = 0
+        """Of the statements since the last commit or rollback, gathered or run."""
+        self._last: tuple[Transaction, ...] = ()
+        """With several agents, what a read waits for."""
+
+    @property
+    def autocommit(self) -> bool:
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: bool) -> None:
+        if value != self._autocommit:
+            if self._gathered:
+                raise ProgrammingError("statements are gathered: commit or roll back before autocommit is changed")
+            self._autocommit, self._count = value, 0
+
+    def cursor(self) -> "Cursor":
+        self._check()
+        return Cursor(self)
+
+    def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
+        return self.cursor().execute(operation, parameters)
+
+    def commit(self) -> None:
+        """Errors of what was gathered come here. After one, nothing is gathered any more."""
+        self._check()
+        gathered, self._gathered, self._count = self._gathered, [], 0
+        if gathered:
+            self._run(gathered)
+
+    def rollback(self) -> None:
+        self._check()
+        count, self._gathered, self._count = self._count, [], 0
+        if count and self._autocommit:
+            raise NotSupportedError(f"nothing is rolled back: with autocommit, what {count} statement(s) have written is committed")
+
+    def close(self) -> None:
+        """Drops what is gathered."""
+        self.closed, self._gathered = True, []
+        self.client.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        try:
+            if kind is None and not self.closed:
+                self.commit()
+        finally:
+            self.close()
+
+    def _check(self) -> None:
+        if self.closed:
+            raise InterfaceError("the connection is closed")
+
+    def _run(self, statements: list[Checked]) -> Transaction:
+        with _translated():
+            done = run(self.client._session.transact(statements))
+        if done.version is not None and len(self.client._session.agents.all) > 1:
+            self._last = (done,)
+        return done
+
+    def _gather(self, operation: str, rows: list[Parameters]) -> None:
+        if self._count + len(rows) > GATHERED_STATEMENTS:
+            raise OperationalError(f"a transaction has at most {GATHERED_STATEMENTS} statements: commit in between")
+        if rows:
+            self._gathered += self._checked(operation, rows)
+            self._count += len(rows)
+
+    def _checked(self, operation: str, rows: list[Parameters]) -> list[Checked]:
+        """At once, so that an error is this statement's, and the program may go on to change its parameters."""
+        with _translated():
+            return values.statements([(operation, rows[0]) if len(rows) == 1 else Many(operation, rows)], (), self.client._session.adapters)
+
+
+class Cursor:
+    """The rows of a SELECT are read as they are fetched."""
+
+    def __init__(self, connection: Connection) -> None:
+        self.connection = connection
+        self.arraysize = 1
+        self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
+        self.rowcount = -1
+        self.lastrowid: int | None = None
+        """With autocommit, after an INSERT into a table with rowids that is no upsert."""
+        self._rows: Iterator[Row] | None = None
+        self._answer: Generator[Row, None, None] | None = None
+        self._is_closed = False
+
+    def execute(self, operation: str, parameters: Parameters | None = ()) -> Self:
+        words = self._begin(operation)
+        if words[0] in sql.READS:
+            self._read(operation, parameters or ())
+        else:
+            self._write(operation, words, [parameters or ()])
+        return self
+
+    def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Self:
+        """In one transaction, also with autocommit."""
+        words = self._begin(operation)
+        if words[0] not in sql.WRITES:
+            raise ProgrammingError("executemany is for INSERT, UPDATE and DELETE")
+        self._write(operation, words, list(seq_of_parameters))
+        return self
+
+    def fetchone(self) -> Row | None:
+        return next(iter(self._fetch(1)), None)
+
+    def fetchmany(self, size: int | None = None) -> list[Row]:
+        return self._fetch(self.arraysize if size is None else size)
+
+    def fetchall(self) -> list[Row]:
+        return self._fetch(None)
+
+    def setinputsizes(self, sizes: object) -> None:
+        """Has no effect."""
+
+    def setoutputsize(self, size: int, column: int | None = None) -> None:
+        """Has no effect."""
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._forget()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Row:
+        if (row := self.fetchone()) is None:
+            raise StopIteration
+        return row
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _check(self) -> None:
+        self.connection._check()
+        if self._is_closed:
+            raise InterfaceError("the cursor is closed")
+
+    def _forget(self) -> None:
+        if self._answer:
+            self._answer.close()
+        self._rows = self._answer = None
+
+    def _begin(self, operation: str) -> list[str]:
+        self._check()
+        self._forget()
+        self.description, self.rowcount, self.lastrowid = None, -1, None
+        if not isinstance(operation, str) or not (words := sql.words(operation)):
+            raise ProgrammingError(f"{operation!r:.100} is no statement")
+        if words[0] in ("CREATE", "DROP", "ALTER"):
+            raise NotSupportedError(f"{words[0]} is not allowed: tables are declared in the schema files of the agents (db.schema_paths)")
+        if words[0] in ("BEGIN", "COMMIT", "END") or (words[0] == "ROLLBACK" and "TO" not in words):
+            raise NotSupportedError(f"{words[0]} is not allowed: call commit() and rollback() of the connection")
+        if words[0] not in sql.READS | sql.WRITES | {"SAVEPOINT", "RELEASE", "ROLLBACK", "ANALYZE"}:
+            raise ProgrammingError(f"an agent runs no statement that begins with {words[0]}")
+        return words
+
+    def _read(self, operation: str, parameters: Parameters) -> None:
+        connection = self.connection
+        if connection._gathered:
+            raise NotSupportedError(
+                "a read would not see what is gathered for the next commit, and an agent keeps no transaction open: "
+                "commit first, read before you write, or use autocommit"
+            )
+        reader = RowReader(as_tuples)
+        with _translated():
+            self._answer = each(connection.client.query(operation, parameters, after=connection._last)._batches(reader))
+            first = list(islice(self._answer, 1))
+        self._describe(reader.columns or (), chain(first, self._answer))
+
+    def _write(self, operation: str, words: list[str], rows: list[Parameters]) -> None:
+        connection = self.connection
+        if not connection.autocommit:
+            if "RETURNING" in words:
+                raise NotSupportedError("RETURNING needs autocommit: without it, a statement does not run before the commit")
+            return connection._gather(operation, rows)
+        # All clients of an agent write by one connection: where nothing is inserted, its last rowid is another's.
+        has_rowid = len(rows) == 1 and words[0] in ("INSERT", "REPLACE") and "UPDATE" not in words
+        statements = connection._checked(operation, rows)
+        try:
+            done = connection._run([*statements, values.statement("SELECT last_insert_rowid()")] if has_rowid else statements)
+        except CommitUnknown:
+            connection._count += 1
+            raise
+        connection._count += bool(done.rows_affected)
+        self.rowcount = done.rows_affected if words[0] in sql.WRITES else -1
+        if done.rows_lost:
+            raise RowsLost("the statement is committed, but its first answer was lost, and its rows with it: read them anew")
+        if has_rowid and done.rows_affected:
+            self.lastrowid = done.rows_each[-1][0][0]
+        if rows and done.columns_each[0]:
+            self._describe(done.columns_each[0], chain.from_iterable(done.rows_each[: len(rows)]))
+        return None
+
+    def _describe(self, columns: tuple[str, ...], rows: Iterator[Row]) -> None:
+        self.description = tuple((name, None, None, None, None, None, None) for name in columns)
+        self._rows = rows
+
+    def _fetch(self, count: int | None) -> list[Row]:
+        self._check()
+        if self._rows is None:
+            raise ProgrammingError("there is nothing to fetch: the last statement gives no rows, or has failed")
+        rows, self._rows = self._rows, None  # After an error, the rest of the rows must not look like none.
+        with _translated():
+            found = list(islice(rows, count))
+        self._rows = rows
+        return found

@@ -1,0 +1,106 @@
+"""A real agent for a test: `with LocalAgent("CREATE TABLE …") as agent: Client(agent.url)`."""
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from typing import Self
+
+from .client import Client
+from .errors import ConnectionFailed, PatinaError
+
+START_SECONDS = 60.0
+STARTS = 3
+"""Another program may take a port between the moment in which it was free and the start."""
+
+
+class LocalAgent:
+    """An agent of its own on loopback, with these tables, in a folder that is removed when it is closed. It is ready when this returns.
+
+    The executable is `executable`, the one that the environment names as `PATINA`, or `patina` of the path. With `join` it is of one
+    cluster with that agent.
+    """
+
+    def __init__(self, schema: str, *, join: "LocalAgent | None" = None, executable: str | os.PathLike[str] | None = None) -> None:
+        wanted = os.fspath(executable or os.environ.get("PATINA") or "patina")
+        if not (found := shutil.which(wanted)):
+            raise FileNotFoundError(f"there is no executable {wanted}: install Patina, or name it in the environment as PATINA")
+        self._executable = os.path.abspath(found)
+        self._process: subprocess.Popen[bytes] | None = None
+        self._folder = tempfile.TemporaryDirectory(prefix="patina-")
+        self.directory = Path(self._folder.name)
+        """Has `patina.db`, `config.toml` and `agent.log`."""
+        try:
+            (self.directory / "schema.sql").write_text(schema, encoding="utf-8")
+            for left in reversed(range(STARTS)):
+                self._configure(join)
+                try:
+                    self.start()
+                    break
+                except PatinaError as error:
+                    if not left or "in use" not in str(error):
+                        raise
+        except BaseException:
+            self.close()
+            raise
+
+    def start(self) -> None:
+        """Again, after `kill`: with the same data and at the same URL."""
+        self.kill()
+        log = self.directory / "agent.log"
+        with log.open("wb") as file:
+            command = [self._executable, "--config", str(self.directory / "config.toml"), "agent"]
+            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=self.directory)
+        until = time.monotonic() + START_SECONDS
+        with Client(self.url, timeout=5) as client:
+            while self._process.poll() is None and time.monotonic() < until:
+                try:
+                    if client.ready():
+                        return
+                except ConnectionFailed:
+                    pass
+                time.sleep(0.02)
+        self.kill()
+        raise PatinaError(f"the agent has not started: {log.read_text(errors='replace')[-2000:]}")
+
+    def kill(self) -> None:
+        """As a crash: nothing is finished."""
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+
+    def close(self) -> None:
+        self.kill()
+        self._folder.cleanup()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _configure(self, join: "LocalAgent | None") -> None:
+        api, self._gossip = _free(socket.SOCK_STREAM), _free(socket.SOCK_DGRAM)
+        self.url = f"http://{api}"
+        settings = {
+            "db": {"path": str(self.directory / "patina.db"), "schema_paths": [str(self.directory / "schema.sql")]},
+            "api": {"bind_addr": api},
+            "admin": {"uds_path": str(self.directory / "admin.sock")},
+            "gossip": {"bind_addr": self._gossip, "bootstrap": [join._gossip] if join else [], "plaintext": True},
+            "log": {"colors": False},
+        }
+        with (self.directory / "config.toml").open("w", encoding="utf-8") as file:
+            for section, keys in settings.items():
+                print(f"[{section}]", file=file)
+                for key, value in dict(keys).items():  # type: ignore[call-overload]
+                    print(f"{key} = {json.dumps(value, ensure_ascii=False)}", file=file)
+
+
+def _free(kind: int) -> str:
+    with socket.socket(socket.AF_INET, kind) as held:
+        held.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{held.getsockname()[1]}"

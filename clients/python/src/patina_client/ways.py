@@ -1,0 +1,78 @@
+"""What a way to an agent is: `sockets` has the library's own, `transports` those through httpx."""
+
+import ssl
+from collections.abc import Mapping
+from typing import Protocol
+
+from .messages import Request
+from .waiting import Steps
+
+CONNECT_SECONDS = 5.0
+"""For each address of a name, and once more to agree on TLS."""
+
+
+class Break(Exception):
+    """There is no answer, or no more of it. Programs see a `ConnectionFailed` or an `OutcomeUnknown` in its place."""
+
+    def __init__(self, reason: str, *, was_sent: bool = True, is_final: bool = False, is_silence: bool = False) -> None:
+        super().__init__(reason)
+        self.was_sent = was_sent
+        """False only where it is certain that the agent has not got the request."""
+        self.is_final = is_final
+        """Waiting does not mend it."""
+        self.is_silence = is_silence
+
+
+class Answer(Protocol):
+    status: int
+    headers: Mapping[str, str]
+
+    def read(self, silence: float | None) -> Steps[bytes]:
+        """The next piece of the body; empty at its end."""
+
+    def close(self) -> None: ...
+
+
+class Way(Protocol):
+    def open(self, request: Request, body: bytes | None, authorization: str | None) -> Steps[Answer]:
+        """Sends a request, and waits for the head of its answer."""
+
+    def forget(self) -> None:
+        """This is a child of the process whose connections these are: let go of them without a word to the agent."""
+
+    def close(self) -> None: ...
+
+
+def silent(seconds: float | None) -> Break:
+    return Break(f"nothing came for {seconds or 0:g} seconds", is_silence=True)
+
+
+def broken(error: BaseException) -> Break:
+    return _of_tls(error, is_connected=True) or Break(_text(error))
+
+
+def not_connected(error: BaseException) -> Break:
+    text = f"cannot connect ({_text(error)}): is the agent running, and is this its api.bind_addr?"
+    return _of_tls(error, is_connected=False) or Break(text, was_sent=False)
+
+
+def _of_tls(error: BaseException | None, *, is_connected: bool) -> Break | None:
+    while error and not isinstance(error, ssl.SSLError):
+        error = error.__cause__ or error.__context__
+    if not isinstance(error, ssl.SSLError):
+        return None
+    reason = getattr(error, "reason", None) or ""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        advice = 'pass its authority, as in verify="ca_cert.pem", and call the agent by a name or address that its certificate has'
+    elif "ALERT" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason):
+        # With TLS 1.3 a client hears this only after it has sent its request, which nobody has read.
+        advice = "the agent wants a client certificate of its authority: pass an ssl.SSLContext that has one as verify="
+    elif not is_connected and reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "UNSUPPORTED_PROTOCOL"):
+        advice = "this address does not speak HTTPS: try http://"
+    else:
+        return None
+    return Break(f"cannot connect ({error}): {advice}", was_sent=False, is_final=True)
+
+
+def _text(error: BaseException) -> str:
+    return str(error) or type(error).__name__

@@ -1,0 +1,209 @@
+"""DB-API 2.0 by its public compliance suite and by what it promises of transactions; SQLAlchemy and pandas over it."""
+
+import datetime
+import unittest
+from collections.abc import Iterator
+from typing import Any
+
+import dbapi20
+import pandas
+import pytest
+import sqlalchemy as sa
+from sqlalchemy import orm
+from stand_ins import Stage, loses, passes
+
+from patina_client import Client, Reconnect, dbapi
+from patina_client.testing import LocalAgent
+
+SCHEMA = """
+CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT '', at DATETIME, data BLOB);
+CREATE INDEX notes_text ON notes (text);
+CREATE TABLE dbapi20test_booze (id INTEGER PRIMARY KEY, name TEXT);
+CREATE TABLE dbapi20test_barflys (id INTEGER PRIMARY KEY, name TEXT, drink TEXT);
+"""
+INSERT = "INSERT INTO notes (id, text) VALUES (?, 'a')"
+
+sa.dialects.registry.register("patina", "patina_client.sqlalchemy", "PatinaDialect")  # Where the package is installed, it does so.
+
+
+@pytest.fixture(scope="module")
+def local() -> Iterator[LocalAgent]:
+    with LocalAgent(SCHEMA) as agent:
+        yield agent
+
+
+@pytest.fixture
+def client(local: LocalAgent) -> Iterator[Client]:
+    with Client(local.url) as client:
+        client.execute("DELETE FROM notes")
+        yield client
+
+
+def ids(client: Client) -> list[int]:
+    return [number for (number,) in client.query("SELECT id FROM notes ORDER BY id")]
+
+
+NOT_FOR_US = {
+    "test_description": "wants the type of a column without rows, which SQLite has not",
+    "test_non_idempotent_close": "wants an error from the second close(), which PEP 249 does not",
+    "test_nextset": "is for drivers to write that have several sets of rows",
+    "test_setoutputsize": "is for drivers to write with which that has an effect",
+}
+
+
+@pytest.mark.parametrize("name", [name for name in dir(dbapi20.DatabaseAPI20Test) if name.startswith("test_") and name not in NOT_FOR_US])
+def test_compliance(local: LocalAgent, name: str) -> None:
+    class Case(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]
+        """Its tables are in the schema, with a key that its INSERTs do not name."""
+
+        driver = dbapi
+        connect_args = (local.url,)
+        connect_kw_args = {"autocommit": True}  # noqa: RUF012
+        ddl1 = xddl1 = "DELETE FROM dbapi20test_booze"
+        ddl2 = xddl2 = "DELETE FROM dbapi20test_barflys"
+
+    checked = dbapi.Connection._checked
+
+    def with_columns(connection: dbapi.Connection, operation: str, rows: Any) -> Any:
+        operation = operation.replace("booze values", "booze (name) values").replace("barflys values", "barflys (name, drink) values")
+        return checked(connection, operation, rows)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(dbapi.Connection, "_checked", with_columns)
+        case: unittest.TestCase = Case(name)
+        case.debug()
+
+
+def test_writes_are_gathered_until_the_commit(local: LocalAgent, client: Client) -> None:
+    connection = dbapi.connect(local.url)
+    params = [1]
+    assert connection.execute(INSERT, params).rowcount == -1
+    params[0] = 9
+    connection.cursor().executemany(INSERT, [[2], [3]])
+    assert ids(client) == []
+    for unknowable in ("SELECT * FROM notes", "DELETE FROM notes RETURNING id"):
+        with pytest.raises(dbapi.NotSupportedError, match="autocommit"):
+            connection.execute(unknowable)
+    with pytest.raises(dbapi.ProgrammingError, match="commit or roll back"):
+        connection.autocommit = True
+    connection.commit()
+    assert ids(client) == [1, 2, 3]
+
+    connection.execute("DELETE FROM notes")
+    connection.rollback()
+    connection.commit()
+    connection.cursor().executemany(INSERT, [[4], [1]])
+    with pytest.raises(dbapi.IntegrityError):
+        connection.commit()
+    connection.execute("DELETE FROM notes")
+    connection.close()
+    assert ids(client) == [1, 2, 3]
+
+
+def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Client) -> None:
+    with dbapi.connect(local.url, autocommit=True) as connection:
+        connection.rollback()
+        cursor = connection.execute("INSERT INTO notes (text) VALUES ('a') RETURNING id, text")
+        assert (cursor.rowcount, cursor.fetchall(), ids(client)) == (1, [(cursor.lastrowid, "a")], [cursor.lastrowid])
+        with pytest.raises(dbapi.NotSupportedError, match="nothing is rolled back"):
+            connection.rollback()
+        assert connection.execute(f"{INSERT} ON CONFLICT DO UPDATE SET text = 'b'", [cursor.lastrowid]).lastrowid is None
+        assert [column[0] for column in connection.execute("SELECT id, text FROM notes WHERE 0").description or ()] == ["id", "text"]
+
+
+@pytest.mark.parametrize(
+    ("operation", "params", "kind"),
+    [
+        ("CREATE TABLE t (a)", (), dbapi.NotSupportedError),
+        ("ROLLBACK", (), dbapi.NotSupportedError),
+        ("SELECT * FROM absent", (), dbapi.ProgrammingError),
+        ("DELETE FROM absent", (), dbapi.ProgrammingError),
+        ("SELECT ?", (object(),), dbapi.ProgrammingError),
+        (INSERT, (2**63,), dbapi.DataError),
+    ],
+)
+def test_errors(local: LocalAgent, operation: str, params: Any, kind: type[Exception]) -> None:
+    with dbapi.connect(local.url, autocommit=True) as connection, pytest.raises(kind):
+        connection.execute(operation, params)
+
+
+def test_lost_answers(common: Any, stage: Stage) -> None:
+    resend = Reconnect(attempts=1, first_pause=0)
+    with pytest.raises(dbapi.CommitUnknown), dbapi.connect(stage(loses, agent=common).url, resend=resend) as connection:
+        connection.execute("INSERT INTO rows (id) VALUES (1)")
+    with dbapi.connect(stage(loses, passes, agent=common).url, autocommit=True) as connection, pytest.raises(dbapi.RowsLost):
+        connection.execute("DELETE FROM rows RETURNING zeroblob(70000)")
+
+
+class Base(orm.DeclarativeBase):
+    pass
+
+
+class Note(Base):
+    __tablename__ = "notes"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+    text: orm.Mapped[str]
+    at: orm.Mapped[datetime.datetime | None]
+    data: orm.Mapped[bytes | None]
+
+
+def engine_of(local: LocalAgent, **options: Any) -> sa.Engine:
+    return sa.create_engine(local.url.replace("http", "patina"), **options)
+
+
+def test_reflection_and_pandas(local: LocalAgent, client: Client) -> None:
+    engine = engine_of(local)
+    inspector = sa.inspect(engine)
+    assert inspector.get_table_names() == ["dbapi20test_barflys", "dbapi20test_booze", "notes"]
+    assert [index["name"] for index in inspector.get_indexes("notes")] == ["notes_text"]
+    notes = sa.Table("notes", sa.MetaData(), autoload_with=engine)
+    assert ([column.name for column in notes.primary_key], type(notes.c.at.type)) == (["id"], sa.DATETIME)
+    assert list(pandas.read_sql("SELECT id, text FROM notes", engine).columns) == ["id", "text"]
+    frame = pandas.DataFrame({"id": [1, 2], "text": ["a", "é"], "at": pandas.to_datetime(["2027-01-31 12:00", None])})
+    frame.to_sql("notes", engine, if_exists="append", index=False)
+    pandas.testing.assert_frame_equal(pandas.read_sql("notes", engine, columns=list(frame)), frame, check_dtype=False)
+
+
+def test_a_block_is_one_transaction(local: LocalAgent, client: Client) -> None:
+    engine = engine_of(local)
+    with orm.Session(engine) as session:
+        session.add_all([Note(id=1, text="a", data=b"\x00"), Note(id=2, text="b")])
+        session.commit()
+        note = session.get_one(Note, 1)
+        assert note.data == b"\x00"
+        note.text = "changed"
+        session.flush()
+        session.rollback()
+        assert note.text == "a"
+    with engine.begin() as connection:
+        connection.execute(sa.delete(Note).where(Note.id == 1))
+        with connection.begin_nested() as inner:
+            connection.execute(sa.delete(Note))
+            inner.rollback()
+        assert ids(client) == [1, 2]
+    assert ids(client) == [2]
+
+
+def test_sqlalchemy_with_autocommit(local: LocalAgent, client: Client) -> None:
+    with orm.Session(engine_of(local, isolation_level="AUTOCOMMIT")) as session:
+        session.add(note := Note(text="a"))
+        session.flush()
+        assert ids(client) == [note.id]
+        with pytest.warns(dbapi.Warning, match="nothing is rolled back"):
+            session.rollback()
+
+
+@pytest.mark.parametrize(
+    ("url", "expected"),
+    [
+        ("patina://", {"url": "http://127.0.0.1:8080/"}),
+        (
+            "patina://:secret@[::1]:1/db?verify=ca.pem&timeout=2",
+            {"url": "https://[::1]:1/db", "token": "secret", "verify": "ca.pem", "timeout": 2},
+        ),
+        ("patina://?unix=/run/api.sock", {"url": "unix:/run/api.sock"}),
+    ],
+)
+def test_urls(url: str, expected: dict[str, Any]) -> None:
+    options = sa.create_engine(url).dialect.create_connect_args(sa.make_url(url))[1]
+    assert {name: value for name, value in options.items() if value} == expected

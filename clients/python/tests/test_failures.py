@@ -1,0 +1,132 @@
+"""Plays each row of docs/failures.md before a real agent, and compares what is reported with the page and with the database."""
+
+import asyncio
+import builtins
+import logging
+import pathlib
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import httpx
+import pytest
+from stand_ins import Call, Part, Stage, after, certified, drops, loses, passes, says, stops
+
+import patina_client
+from patina_client import AsyncClient, Client, OutcomeUnknown, PatinaError, Reconnect, messages
+
+PAGE = pathlib.Path(__file__).parents[3] / "docs/failures.md"
+LINES = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
+ROWS = {kind: (known, again == "yes", python) for kind, _, known, again, python, *_ in LINES}
+
+INSERT = "INSERT INTO rows (number) VALUES (1)"
+FAILING = [INSERT, "INSERT INTO absent VALUES (1)"]
+
+
+@dataclass
+class Play:
+    parts: list[Part]
+    sql: Any = INSERT
+    options: dict[str, Any] = field(default_factory=dict)
+
+
+def cut_off(call: Call) -> None:
+    call.connection.sendall(b"HTTP/1.1 200 OK\r\ncontent-length: 999\r\n\r\n" + call.ask_agent()[1][:20])
+
+
+def after_another(call: Call) -> None:
+    body, call.body = call.body, b'["SELECT 1"]'
+    length, call.headers["content-length"] = call.headers["content-length"], str(len(call.body))
+    call.ask_agent()
+    call.body, call.headers["content-length"] = body, length
+    passes(call)
+
+
+BUSY = says(503, b"max concurrency limit reached")
+PLAYS = {
+    "misuse": [Play([passes], options={"key": "a\r\nx-other: 1"}), Play([passes], [(INSERT, [2**63])])],
+    "unreachable": [Play([])],
+    "untrusted": [Play([passes])],
+    "denied": [Play([says(401)]), Play([says(403, {"error": "the token may not write"})])],
+    "busy": [Play([BUSY]), Play([says(503, {"results": [{"error": "the store is closed"}]})])],
+    "failed": [Play([passes], FAILING)],
+    "key-taken": [Play([after_another])],
+    "lost-once": [Play([loses, passes]), Play([after(loses, says(504)), passes])],
+    "rows-lost": [Play([loses, passes], f"{INSERT} RETURNING zeroblob(70000)")],
+    "not-durable": [Play([passes], options={"wait": 1, "wait_timeout": 0.01})],
+    "lost": [Play([loses]), Play([cut_off])],
+    "silent": [Play([after(loses, Call.hang)])],
+    "gateway": [
+        Play([after(loses, says(status, body))])
+        for status, body in [(502, b"<html>"), (504, {"error": "timeout"}), (500, b"oh"), (524, b""), (503, b"upstream connect error")]
+    ],
+    "garbled": [Play([after(loses, says(200, body))]) for body in (b"<html>", {"results": [{}], "version": 1, "actor_id": "x"})],
+    "lost-then-unreachable": [Play([after(loses, stops)])],
+    "lost-then-busy": [Play([loses, BUSY])],
+    "lost-then-denied": [Play([loses, says(status)]) for status in (401, 403, 404, 413)],
+    "lost-then-failed": [Play([loses, passes], FAILING), Play([drops, passes], FAILING)],
+}
+
+
+def test_each_row_has_a_play() -> None:
+    assert ROWS.keys() == PLAYS.keys()
+
+
+@pytest.mark.parametrize("has_transport", [False, True], ids=["own", "httpx"])
+@pytest.mark.parametrize("kind", PLAYS)
+def test_row(
+    kind: str, has_transport: bool, common: Any, stage: Stage, connect: Callable[..., Any], request: pytest.FixtureRequest
+) -> None:
+    known, is_sent_again, reported = ROWS[kind]
+    tls = certified(request.getfixturevalue("workspace"))[0] if kind == "untrusted" else None
+    direct = connect(common)
+    for play in PLAYS[kind]:
+        direct.execute("DELETE FROM rows")
+        server = stage(*play.parts, agent=common, tls=tls)
+        log = Counting()
+        options: dict[str, Any] = {"resend": Reconnect(attempts=2, first_pause=0), "logger": log}
+        if has_transport:
+            options["transport"] = (httpx.HTTPTransport if isinstance(direct, Client) else httpx.AsyncHTTPTransport)(verify=bool(tls))
+        error = None
+        with pytest.MonkeyPatch.context() as patch:
+            if kind == "silent":
+                patch.setattr(messages, "GRACE", 0.1)
+                options["timeout"] = 0.2
+            try:
+                done = connect(server.url, **options).execute(play.sql, **play.options)
+                assert done.repeated == is_sent_again
+                assert done.durable is None or not done.durable.enough
+                assert done.rows == []
+            except (PatinaError, ValueError) as raised:
+                error = raised
+
+        if reported == "result":
+            assert error is None
+        else:
+            assert isinstance(error, getattr(patina_client, reported, None) or getattr(builtins, reported))
+        assert isinstance(error, OutcomeUnknown) == (known == "unknown")
+        assert bool(log.repetitions) == is_sent_again
+        assert len({call.headers["idempotency-key"] for call in server.calls}) <= 1
+        if isinstance(error, OutcomeUnknown):
+            assert not isinstance(error, patina_client.RequestFailed)
+            # As the page advises. Only an agent that was slow may not have run it yet.
+            assert direct.execute(play.sql, key=error.key).repeated or kind == "silent"
+        assert direct.query("SELECT count(*) FROM rows").one() == (0 if known == "not run" else 1,)
+
+
+class Counting(logging.Logger):
+    def __init__(self) -> None:
+        super().__init__("counting")
+        self.repetitions = 0
+
+    def handle(self, record: logging.LogRecord) -> None:
+        self.repetitions += "sent again" in record.getMessage()
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+def test_a_token_function_does_not_hide_a_lost_answer(kind: Any, stage: Stage) -> None:
+    tokens = ["first"]
+    client = kind(stage(drops).url, token=tokens.pop, resend=Reconnect(first_pause=0))
+    with pytest.raises(OutcomeUnknown) as caught:
+        asyncio.run(client.execute(INSERT)) if kind is AsyncClient else client.execute(INSERT)
+    assert isinstance(caught.value.__cause__, IndexError)

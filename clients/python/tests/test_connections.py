@@ -144,14 +144,14 @@ def test_an_agent_that_hangs_is_told_broken_and_back(agent: Any, caplog: pytest.
 
 def test_what_is_not_silence(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """That of a former agent, which has promised no heartbeats, and the time in which the program does not read."""
-    monkeypatch.setattr("patina_client.session.MISSED_HEARTBEATS", 0.05)
+    monkeypatch.setattr("patina_client.session.MISSED_HEARTBEATS", 1)
     former = stage(after(lambda call: call.begin(*RESULT), Call.hang))
     beating = stage(after(lambda call: call.begin(*RESULT, fields="patina-heartbeat: 1\r\n"), Call.hang))
     with Client(former.url, heartbeat=1) as one, Client(beating.url, heartbeat=1) as other:
         quiet, unread = one.subscribe("SELECT 1"), other.subscribe("SELECT 1")
         next(quiet), next(unread)
         assert unread.get(0) is None
-        assert quiet.get(0.3) is None
+        assert quiet.get(1.3) is None
         beating.calls[0].write(b"\n" + json.dumps(CHANGE).encode() + b"\n")
         assert unread.get(PATIENCE) == Change("insert", 1, (7,))
     assert (len(former.calls), len(beating.calls)) == (1, 1)

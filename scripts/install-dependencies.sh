@@ -44,6 +44,7 @@ tests)
         openssl libxxhash0                                      # judge certificates and hashes in the end-to-end tests
         iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests
         chromium                                                # looks at report pages in the end-to-end tests
+        node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
         valgrind                                                # counts what rows, events and requests cost
         nginx-light                                             # is configured by templates in the end-to-end tests

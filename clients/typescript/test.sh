@@ -2,7 +2,8 @@
 # Checks, builds and tests this library, quietly when all is well. The last line is: N passed, M failed
 #
 # PATINA is the path of an agent (default: the repository's .build/release/patina), DENO that of deno (default: the one of the
-# repository's .venv, then of the PATH). Chromium has to be there too; without Node 20 its test is left out.
+# repository's .venv, then of the PATH). Chromium, nginx and Debian's React have to be there too; without Node 20 and npm their test
+# is left out.
 set -uo pipefail
 
 root=$(realpath "$(dirname "$0")/../..")
@@ -16,8 +17,9 @@ for program in "$PATINA" "$DENO" chromium; do
     command -v "$program" >/dev/null || { printf 'there is no %s\n0 passed, 1 failed\n' "$program"; exit 1; }
 done
 
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+log=$work/log
 passed=0
 failed=0
 
@@ -33,11 +35,16 @@ step() {
 
 step "$DENO" fmt --check
 step "$DENO" lint
+# Builds dist/, and of that the archive as `make packages` does.
+step env PYTHONPATH="$root/scripts/packages" python3 -c 'import clients, pathlib, sys; clients.make_npm_archive(0, pathlib.Path(sys.argv[1]))' "$work"
 step "$DENO" check
-step ./build.sh
+ARCHIVE=$(echo "$work"/*.tgz)
+# The tests wait more than they work.
+export ARCHIVE DENO_JOBS=3
+allowed=(--allow-net=127.0.0.1 --allow-run --allow-read --allow-write --allow-env --allow-sys)
 
 # Its summary: ok | 22 passed (7 steps) | 0 failed (4s)
-if timeout 120 "$DENO" test --no-check --allow-net=127.0.0.1 --allow-run --allow-read --allow-write --allow-env >"$log" 2>&1; then
+if timeout 400 "$DENO" test --no-check --parallel "${allowed[@]}" >"$log" 2>&1; then
     failures=0
 else
     cat "$log"

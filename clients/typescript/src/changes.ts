@@ -1,6 +1,8 @@
-import { LostError } from "./errors.ts";
-import type { Feed, FeedCall, FollowOptions } from "./follow.ts";
-import type { Line } from "./transport.ts";
+import { LostError, type RequestError } from "./errors.ts";
+import { factsOf } from "./failure.ts";
+import type { Feed, FollowOptions } from "./follow.ts";
+import type { Line } from "./lines.ts";
+import type { Call } from "./transport.ts";
 import { type Cell, decodeCell, decodeCells, type Row, type Value } from "./values.ts";
 
 /** Which row of a table was written or deleted, by its primary key. */
@@ -11,11 +13,13 @@ export type UpdateEvent =
 
 /** Keys have no history, so that each connection begins anew. */
 export class UpdateFeed implements Feed<UpdateEvent> {
+  readonly history = "none";
+  readonly hasPlace = false;
   #reason?: string;
 
   constructor(readonly table: string) {}
 
-  next(): FeedCall {
+  next(): Call {
     return { method: "POST", path: `v1/updates/${encodeURIComponent(this.table)}` };
   }
 
@@ -74,6 +78,7 @@ interface ChangeLine extends Omit<RowChange, "key" | "old" | "new"> {
 }
 
 export class ChangeFeed implements Feed<ChangeEvent> {
+  readonly history = "kept";
   #after?: number;
   #reason?: string;
   readonly #tables?: string;
@@ -83,9 +88,19 @@ export class ChangeFeed implements Feed<ChangeEvent> {
     this.#tables = tables?.join();
   }
 
-  next(): FeedCall {
-    const query = { after: this.#after, tables: this.#tables };
-    return { method: "GET", path: "v1/changes", query, lostStatus: this.#after === undefined ? undefined : 400 };
+  get hasPlace(): boolean {
+    return this.#after !== undefined;
+  }
+
+  next(): Call {
+    return { method: "GET", path: "v1/changes", query: { after: this.#after, tables: this.#tables } };
+  }
+
+  isLoss(error: RequestError): boolean {
+    const { code, isAgents = false } = factsOf(error);
+    if (!this.hasPlace || error.status !== 400) return false;
+    // Former agents have no codes.
+    return code === undefined ? isAgents && !error.reason.startsWith("no such table") : code === "history_lost";
   }
 
   take(line: Line): ChangeEvent | undefined {

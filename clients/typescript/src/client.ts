@@ -1,30 +1,26 @@
 import { type ChangeEvent, ChangeFeed, type ChangesOptions, type UpdateEvent, UpdateFeed } from "./changes.ts";
-import { PatinaError, RequestError } from "./errors.ts";
-import { type Feed, follow, type FollowOptions } from "./follow.ts";
-import { Query } from "./query.ts";
-import { defaultReconnect, defaultResend, type ReconnectOptions, resend } from "./retry.ts";
+import { RequestError } from "./errors.ts";
+import { follow, type FollowOptions, type StreamOptions } from "./follow.ts";
+import { LiveResults } from "./live.ts";
+import type { ClientSettings, RequestOptions } from "./options.ts";
+import { type Ask, Query } from "./query.ts";
+import { json, read } from "./read.ts";
+import type { RowOptions } from "./rows.ts";
+import { type Body, encodeStatement, manyBody, statementBody, transactionBody } from "./statements.ts";
+import { BatchStream, type Stream } from "./stream.ts";
 import { type SubscriptionEvent, SubscriptionFeed } from "./subscription.ts";
-import { Transport, type TransportOptions } from "./transport.ts";
-import { type Cell, encodeStatement, objectShape, type ParameterValues, type Row, type Statement, uniqueNames } from "./values.ts";
-
-export interface ClientOptions extends TransportOptions {
-  /** How long streams are tried again after a break. What is left out is as in `defaultReconnect`. */
-  reconnect?: Partial<ReconnectOptions>;
-  /** How long a transaction without an answer is sent again. What is left out is as in `defaultResend`. */
-  resend?: Partial<ReconnectOptions>;
-  /** Told of every break of a stream or transaction, and of the milliseconds until the next attempt. */
-  onReconnect?: (error: Error, pause: number) => void;
-}
-
-export interface RequestOptions {
-  /** Ends the request, and closes its connection. */
-  signal?: AbortSignal;
-}
+import { resultOf, type TransactionResult, type Version } from "./transaction.ts";
+import { type Call, Transport } from "./transport.ts";
+import { type Adapter, objectShape, type ParameterValues, type Row, type Statement } from "./values.ts";
+import { Writer } from "./write.ts";
 
 export interface ExecuteOptions extends RequestOptions {
-  /** How long each statement may take. Without a limit if left out. */
+  /** How long each statement may take. Without a limit if left out, as long as the agent says that it is there. */
   timeoutSeconds?: number;
-  /** Another one for each transaction: under the same key it runs once, also when the program does the same again later. */
+  /**
+   * Another one for each transaction: under the same key it runs once, also when the program does the same again later. Since an agent knows
+   * only the keys that it was sent, such a transaction goes to the first agent of a list and to no other.
+   */
   key?: string;
   /** How many other nodes, of all or of this region, shall have it on their disks first. `durable` says who has it. */
   wait?: number | "all" | `region:${number | "all"}`;
@@ -37,27 +33,6 @@ export interface QueryOptions extends RequestOptions {
   timeoutSeconds?: number;
   /** Results of transactions that ran at other nodes: the query waits until these have arrived. */
   after?: Version | readonly Version[];
-}
-
-/** What names a transaction in the whole cluster. */
-export interface Version {
-  /** The number that the node gave this transaction; null when no replicated row changed. */
-  version: number | null;
-  /** The node that ran it. */
-  actor: string;
-}
-
-/** What a transaction did. */
-export interface TransactionResult<T = Row> extends Version {
-  /** What its statements gave together: a SELECT, or one with RETURNING. Of columns with one name, the second is `name:1`. */
-  rows: T[];
-  /** Of each statement. */
-  results: { rowsAffected: number; rows: T[]; seconds: number }[];
-  seconds: number;
-  /** Whether it had run already, under the same key. */
-  repeated: boolean;
-  /** With `wait`: whether it got as far as asked, the other nodes that have it, and those that had not said so. */
-  durable?: { enough: boolean; has: string[]; missing: string[] };
 }
 
 /** How an agent is. */
@@ -76,28 +51,32 @@ export interface Health {
   waitingForSchema: number;
 }
 
-/** An agent's HTTP API. It keeps no connection of its own, so there is nothing to close. */
+/** What an agent takes for `timeoutSeconds` of a query, and for `waitTimeoutSeconds`, when they are left out. */
+const usualSeconds = { query: 60, wait: 10 };
+
+/** The HTTP API of an agent, or of one of several. It keeps no connection but those of its streams. */
 export class Client {
   readonly #transport: Transport;
-  readonly #reconnect: ReconnectOptions;
-  readonly #resend: ReconnectOptions;
-  readonly #onReconnect?: ClientOptions["onReconnect"];
+  readonly #writer: Writer;
+  readonly #adapters: readonly Adapter[];
+  readonly #live = new LiveResults();
+  readonly #streams = new Set<{ close(): void }>();
 
-  constructor(options: ClientOptions) {
+  /** Throws a `PatinaError` for a URL, a token or a number that cannot be right. */
+  constructor(options: ClientSettings) {
     this.#transport = new Transport(options);
-    this.#reconnect = { ...defaultReconnect, ...options.reconnect };
-    this.#resend = { ...defaultResend, ...options.resend };
-    this.#onReconnect = options.onReconnect;
+    this.#writer = new Writer(this.#transport);
+    this.#adapters = options.adapters ?? [];
   }
 
   /**
    * Runs one statement, or several in one transaction: all or none.
    *
-   * It is sent again when the connection breaks or the agent has too much to do, and runs once only. When the attempts are used up there
-   * is a `ConnectionError`, and nobody knows whether it was committed.
+   * It is sent again when the connection breaks or the agent has too much to do, and runs once only. After an `OutcomeUnknownError` nobody
+   * knows whether it was committed; after any other `PatinaError` it was not.
    */
-  execute<T = Row>(sql: string, parameters?: ParameterValues, options?: ExecuteOptions): Promise<TransactionResult<T>>;
-  execute<T = Row>(statements: readonly Statement[], options?: ExecuteOptions): Promise<TransactionResult<T>>;
+  execute<T = Row>(sql: string, parameters?: ParameterValues, options?: ExecuteOptions & RowOptions<T>): Promise<TransactionResult<T>>;
+  execute<T = Row>(statements: readonly Statement[], options?: ExecuteOptions & RowOptions<T>): Promise<TransactionResult<T>>;
   async execute<T>(
     what: string | readonly Statement[],
     second?: ParameterValues | ExecuteOptions,
@@ -106,34 +85,33 @@ export class Client {
     const isOne = typeof what === "string";
     const statements: readonly Statement[] = isOne ? [[what, second as ParameterValues | undefined]] : what;
     const options = (isOne ? third : second as ExecuteOptions | undefined) ?? {};
-    // Pages without HTTPS have no `randomUUID`.
-    const { signal, key = crypto.getRandomValues(new Uint32Array(4)).join("-") } = options;
-    if (!/^[!-~]{1,255}$/.test(key)) throw new PatinaError(`key is "${key}", but must be 1 to 255 ASCII characters without blanks`);
-    const query = { timeout: options.timeoutSeconds, wait: options.wait, wait_timeout: options.waitTimeoutSeconds };
-    const body = `[${statements.map(encodeStatement).join()}]`;
-    const send = () => this.#transport.json<TransactionAnswer>({ method: "POST", path: "v1/transactions", query, key, body, signal });
-    const answer = await resend(send, this.#resend, this.#onReconnect, signal);
-    const results = answer.results.map(({ rows_affected, time, columns = [], rows = [] }) => {
-      return { rowsAffected: rows_affected, rows: rows.map(objectShape<T>(uniqueNames(columns))), seconds: time };
-    });
-    return {
-      rows: results.flatMap((result) => result.rows),
-      results,
-      seconds: answer.time,
-      version: answer.version,
-      actor: answer.actor_id,
-      repeated: answer.repeated ?? false,
-      ...(answer.durable && { durable: answer.durable }),
-    };
+    const texts = statements.map((statement) => typeof statement === "string" ? statement : statement[0]);
+    return await this.#transact(transactionBody(statements, this.#adapters), texts.length, (index) => texts[index], options);
   }
 
-  /** Asks for rows. `T` is what the program knows of them: nothing checks it. */
-  query<T = Row>(sql: string, parameters?: ParameterValues, options: QueryOptions = {}): Query<T> {
-    const { signal, timeoutSeconds, after = [] } = options;
-    const body = encodeStatement([sql, parameters]);
-    const versions = [after].flat().filter((each) => each.version !== null).map((each) => `${each.actor}:${each.version}`);
-    const query = { timeout: timeoutSeconds, after: versions.join() || undefined };
-    return new Query(() => this.#transport.send({ method: "POST", path: "v1/queries", query, body, signal }), objectShape<T>, signal);
+  /** Runs a statement once for each of the rows, in one transaction as `execute` does. Without a row nothing is sent. */
+  async executeMany<T = Row>(
+    sql: string,
+    rows: Iterable<ParameterValues>,
+    options: ExecuteOptions & RowOptions<T> = {},
+  ): Promise<TransactionResult<T>> {
+    const all = [...rows];
+    if (all.length === 0) return { rows: [], results: [], seconds: 0, version: null, actor: "", repeated: false };
+    return await this.#transact(manyBody(sql, all, this.#adapters), all.length, () => sql, options);
+  }
+
+  /** Asks for rows. `T` is what the program knows of them: only the option `row` checks it. */
+  query<T = Row>(sql: string, parameters?: ParameterValues, options: QueryOptions & RowOptions<T> = {}): Query<T> {
+    const { timeoutSeconds, after } = options;
+    const body = statementBody([sql, parameters], this.#adapters);
+    const versions = after && [after].flat().filter((each) => each.version !== null).map((each) => `${each.actor}:${each.version}`).join();
+    const query = { timeout: timeoutSeconds, after: versions || undefined, blobs: "base64" };
+    const seconds = timeoutSeconds ?? usualSeconds.query;
+    // The agent waits so long for the versions, and then as long for a row.
+    const patience = seconds > 0 ? seconds * (versions ? 2 : 1) + this.#transport.graceSeconds : undefined;
+    const ask: Ask = (signal, take) =>
+      read(this.#transport, { method: "POST", path: "v1/queries", query, body, signal, gate: "read", patience }, seconds || Infinity, take);
+    return new Query(ask, (columns) => objectShape(columns, options.row), options.signal);
   }
 
   /**
@@ -141,52 +119,55 @@ export class Client {
    *
    * After a break it goes on where it was. When the agent cannot do that, there is a `LostError`, or with `restart: true` a new `begin`.
    */
-  async *subscribe<T = Row>(
-    sql: string,
-    parameters?: ParameterValues,
-    options: FollowOptions = {},
-  ): AsyncGenerator<SubscriptionEvent<T>, void, undefined> {
-    for await (const events of this.#subscribe<T>(sql, parameters, options)) yield* events;
+  subscribe<T = Row>(sql: string, parameters?: ParameterValues, options: FollowOptions & RowOptions<T> = {}): Stream<SubscriptionEvent<T>> {
+    return this.#stream(options, (signal) => {
+      return follow(this.#transport, new SubscriptionFeed(this.encode(sql, parameters), options.row), { ...options, signal });
+    });
   }
 
   /**
    * The rows of a query as an array, and a new array whenever they change. Rows that come later stand at the end, whatever ORDER BY says.
    *
-   * It begins anew by itself when it has to.
+   * It begins anew by itself when it has to. Equal queries share one connection, and the objects of their rows.
    */
-  async *live<T = Row>(
-    sql: string,
-    parameters?: ParameterValues,
-    options: RequestOptions = {},
-  ): AsyncGenerator<T[], void, undefined> {
-    const rows = new Map<number, T>();
-    let isWhole = false;
-    for await (const events of this.#subscribe<T>(sql, parameters, { ...options, restart: true })) {
-      for (const event of events) {
-        if (event.type === "begin") {
-          rows.clear();
-          isWhole = false;
-        } else if (event.type === "ready") isWhole = true;
-        else if (event.type === "delete") rows.delete(event.id);
-        else rows.set(event.id, event.row);
-      }
-      if (isWhole) yield [...rows.values()];
-    }
+  live<T = Row>(sql: string, parameters?: ParameterValues, options: StreamOptions & RowOptions<T> = {}): Stream<T[]> {
+    return this.#stream(options, (signal) => {
+      const statement = this.encode(sql, parameters);
+      return this.#live.view(
+        statement,
+        (shared) => follow(this.#transport, new SubscriptionFeed<Row>(statement), { ...shared, restart: true }),
+        { ...options, signal },
+      );
+    });
   }
 
   /** Which rows of a table change, without their values. After a break there is another `begin`: read the table again. */
-  async *updates(table: string, options: RequestOptions = {}): AsyncGenerator<UpdateEvent, void, undefined> {
-    for await (const events of this.#follow(new UpdateFeed(table), { ...options, restart: true })) yield* events;
+  updates(table: string, options: StreamOptions = {}): Stream<UpdateEvent> {
+    return this.#stream(options, (signal) => follow(this.#transport, new UpdateFeed(table), { ...options, signal, restart: true }));
   }
 
-  /** Every change of every row, with its values before and after. Goes on after a break, and in a later run with `after`. */
-  async *changes(options: ChangesOptions = {}): AsyncGenerator<ChangeEvent, void, undefined> {
-    for await (const events of this.#follow(new ChangeFeed(options), options)) yield* events;
+  /**
+   * Every change of every row, with its values before and after. Goes on after a break, and in a later run with `after`.
+   *
+   * Ids are those of one agent, so of a list it follows the first.
+   */
+  changes(options: ChangesOptions = {}): Stream<ChangeEvent> {
+    return this.#stream(options, (signal) => follow(this.#transport, new ChangeFeed(options), { ...options, signal }));
   }
 
-  /** How the agent is. Throws when it does not answer, or is ending. */
+  /** Closes the streams that are open, which ends their loops. Requests go on to their end. */
+  close(): void {
+    for (const stream of [...this.#streams]) stream.close();
+  }
+
+  /** The JSON of a statement, which is the same for equal ones: a key for caches. Throws for a parameter that cannot be stored. */
+  encode(sql: string, parameters?: ParameterValues): string {
+    return encodeStatement([sql, parameters], this.#adapters);
+  }
+
+  /** How the agent is. Throws when it does not answer within `graceSeconds`, or is ending. */
   async health(options: RequestOptions = {}): Promise<Health> {
-    const { response } = await this.#transport.json<HealthAnswer>({ method: "GET", path: "v1/health", signal: options.signal });
+    const { response } = await this.#status<HealthAnswer>("v1/health", "response", options);
     return {
       gaps: response.gaps,
       members: response.members,
@@ -197,10 +178,10 @@ export class Client {
     };
   }
 
-  /** False while the agent catches up after its start, has too much to do, or ends. */
+  /** False while the agent catches up after its start, has too much to do, or ends. Throws when it does not answer. */
   async ready(options: RequestOptions = {}): Promise<boolean> {
     try {
-      return (await this.#transport.json<{ ready: boolean }>({ method: "GET", path: "v1/ready", signal: options.signal })).ready;
+      return (await this.#status<{ ready: boolean }>("v1/ready", "ready", options)).ready;
     } catch (error) {
       if (error instanceof RequestError && error.status === 503) return false;
       throw error;
@@ -210,29 +191,36 @@ export class Client {
   /** How many rows these tables have together, and which of them do not exist. */
   async tableStats(
     tables: readonly string[],
-    options: RequestOptions = {},
+    { signal }: RequestOptions = {},
   ): Promise<{ totalRowCount: number; invalidTables: string[] }> {
-    const body = JSON.stringify({ tables });
-    const answer = await this.#transport.json<TableStatsAnswer>({ method: "POST", path: "v1/table_stats", body, signal: options.signal });
+    const text = JSON.stringify({ tables });
+    const call: Call = { method: "POST", path: "v1/table_stats", body: { plain: () => text }, signal, gate: "read" };
+    const answer = await read(this.#transport, call, Infinity, (exchange) => json<TableStatsAnswer>(exchange, "total_row_count"));
     return { totalRowCount: answer.total_row_count, invalidTables: answer.invalid_tables };
   }
 
-  #subscribe<T>(sql: string, parameters: ParameterValues | undefined, options: FollowOptions): AsyncGenerator<SubscriptionEvent<T>[]> {
-    return this.#follow(new SubscriptionFeed<T>(sql, parameters), options);
+  async #transact<T>(
+    body: Body,
+    count: number,
+    sqlOf: (index: number) => string,
+    { signal, key, row, timeoutSeconds = 0, wait, waitTimeoutSeconds }: ExecuteOptions & RowOptions<T>,
+  ): Promise<TransactionResult<T>> {
+    const query = { timeout: timeoutSeconds === 0 ? undefined : timeoutSeconds, wait, wait_timeout: waitTimeoutSeconds, blobs: "base64" };
+    const waiting = wait === undefined ? 0 : waitTimeoutSeconds ?? usualSeconds.wait;
+    const patience = timeoutSeconds > 0 ? timeoutSeconds * count + waiting + this.#transport.graceSeconds : undefined;
+    const call: Call = { method: "POST", path: "v1/transactions", query, body, signal, gate: "write", patience };
+    return resultOf(await this.#writer.write(call, key), sqlOf, row);
   }
 
-  #follow<E>(feed: Feed<E>, options: FollowOptions): AsyncGenerator<E[]> {
-    return follow(this.#transport, feed, options, this.#reconnect, this.#onReconnect);
+  /** One round only: the question is how it is now. */
+  #status<T>(path: string, member: keyof T & string, { signal }: RequestOptions): Promise<T> {
+    const call: Call = { method: "GET", path, signal, gate: "status", patience: this.#transport.graceSeconds };
+    return read(this.#transport, call, 0, (exchange) => json<T>(exchange, member));
   }
-}
 
-interface TransactionAnswer {
-  results: { rows_affected: number; time: number; columns?: string[]; rows?: Cell[][] }[];
-  time: number;
-  version: number | null;
-  actor_id: string;
-  repeated?: boolean;
-  durable?: { enough: boolean; has: string[]; missing: string[] };
+  #stream<E>({ signal }: StreamOptions, open: (signal: AbortSignal) => AsyncGenerator<E[], void>): Stream<E> {
+    return new BatchStream(open, signal, this.#streams);
+  }
 }
 
 interface HealthAnswer {

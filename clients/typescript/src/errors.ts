@@ -3,12 +3,32 @@ export class PatinaError extends Error {
   override name = "PatinaError";
 }
 
-/** The agent was not reached, or the connection broke in the middle of an answer. */
+/**
+ * The agent was not reached, did not answer in time, or the connection broke in the middle of an answer.
+ *
+ * Of a transaction it says that nothing was sent, unless it is an `OutcomeUnknownError`.
+ */
 export class ConnectionError extends PatinaError {
   override name = "ConnectionError";
 }
 
-/** The agent answered that it will not, or cannot, do what it was asked. */
+/** A transaction may have been committed or not. Its `name` is that of a `ConnectionError`, by which programs know it. */
+export class OutcomeUnknownError extends ConnectionError {
+  /**
+   * @param key Under this key the same transaction may be sent again, and runs once.
+   * @param url Of the agent that may have it. No other one knows the key.
+   */
+  constructor(message: string, readonly key: string, readonly url: string, options?: ErrorOptions) {
+    super(message, options);
+  }
+}
+
+/** Thrown by the `rows` of a transaction that is committed: its first answer was lost, and the agent keeps no rows over 64 KiB. */
+export class RowsLostError extends PatinaError {
+  override name = "RowsLostError";
+}
+
+/** The agent answered that it will not, or cannot, do what it was asked. A transaction has changed nothing. */
 export class RequestError extends PatinaError {
   override name = "RequestError";
 

@@ -10,21 +10,15 @@
  *
  * @module
  */
-export {
-  Client,
-  type ClientOptions,
-  type ExecuteOptions,
-  type Health,
-  type QueryOptions,
-  type RequestOptions,
-  type TransactionResult,
-  type Version,
-} from "./client.ts";
 export type { ChangeEvent, ChangesOptions, RowChange, UpdateEvent } from "./changes.ts";
-export { ConnectionError, LostError, PatinaError, RequestError } from "./errors.ts";
-export type { FollowOptions } from "./follow.ts";
+export { Client, type ExecuteOptions, type Health, type QueryOptions } from "./client.ts";
+export { ConnectionError, LostError, OutcomeUnknownError, PatinaError, RequestError, RowsLostError } from "./errors.ts";
+export type { FollowOptions, StreamOptions, StreamStatus } from "./follow.ts";
+export type { ClientOptions, ClientSettings, Logger, RequestOptions, TokenSource, TransportOptions } from "./options.ts";
 export type { Query } from "./query.ts";
 export { defaultReconnect, defaultResend, type ReconnectOptions } from "./retry.ts";
+export { adapter, column, type ColumnReader, type Columns, isoDates, rowOf, type RowOptions, type RowReader, uuidBytes } from "./rows.ts";
+export type { Stream } from "./stream.ts";
 export type { SubscriptionEvent } from "./subscription.ts";
-export type { TransportOptions } from "./transport.ts";
-export type { Parameter, ParameterValues, Row, Statement, Value } from "./values.ts";
+export type { TransactionResult, Version } from "./transaction.ts";
+export type { Adapter, Parameter, ParameterValues, Row, Statement, Value } from "./values.ts";

@@ -1,7 +1,10 @@
-import { LostError } from "./errors.ts";
-import type { Feed, FeedCall } from "./follow.ts";
-import type { Line } from "./transport.ts";
-import { type Cell, encodeStatement, objectShape, type ParameterValues } from "./values.ts";
+import { LostError, type RequestError } from "./errors.ts";
+import { factsOf } from "./failure.ts";
+import type { Feed } from "./follow.ts";
+import type { Line } from "./lines.ts";
+import type { RowReader } from "./rows.ts";
+import type { Call } from "./transport.ts";
+import { type Cell, objectShape } from "./values.ts";
 
 /** What a subscription tells. Rows keep their `id` as long as they are in the result. */
 export type SubscriptionEvent<T> =
@@ -18,6 +21,7 @@ type ChangeCells = [type: "insert" | "update" | "delete", row: number, cells: Ce
 
 /** The rows of a query and their changes, and how to go on behind the last one. */
 export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
+  readonly history = "brief";
   #id: string | null = null;
   /** The last change that was told; undefined until all rows were. */
   #change?: number;
@@ -25,13 +29,22 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   #shape?: (cells: Cell[]) => T;
   #reason?: string;
 
-  constructor(readonly sql: string, readonly parameters: ParameterValues | undefined) {}
+  /** @param statement As JSON. */
+  constructor(readonly statement: string, readonly reader?: RowReader<T>) {}
 
-  next(): FeedCall {
+  get hasPlace(): boolean {
+    return this.#change !== undefined;
+  }
+
+  next(): Call {
     const path = "v1/subscriptions";
-    if (this.#shape === undefined) return { method: "POST", path, body: encodeStatement([this.sql, this.parameters]) };
+    if (this.#shape === undefined) return { method: "POST", path, body: { plain: () => this.statement } };
     if (this.#change === undefined) throw new LostError("the connection broke before all rows had come");
-    return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true" }, lostStatus: 404 };
+    return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true" } };
+  }
+
+  isLoss(error: RequestError): boolean {
+    return this.hasPlace && (error.status === 404 || factsOf(error).code === "history_lost");
   }
 
   opened(response: Response): undefined {
@@ -42,7 +55,7 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
     if (line.error !== undefined) throw new LostError(line.error);
     if (line.change) return this.#takeChange(line.change as ChangeCells);
     if (line.columns) {
-      this.#shape = objectShape(line.columns);
+      this.#shape = objectShape(line.columns, this.reader);
       return { type: "begin", columns: line.columns, ...(this.#reason !== undefined && { reason: this.#reason }) };
     }
     if (line.row) return { type: "row", id: line.row[0], row: this.#shape!(line.row[1]) };

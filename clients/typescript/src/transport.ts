@@ -1,15 +1,11 @@
-import { ConnectionError, PatinaError, RequestError } from "./errors.ts";
-import { type Cell, parseLine } from "./values.ts";
-
-/** Where the agent is, and how to talk to it. */
-export interface TransportOptions {
-  /** Of the agent's HTTP API (`api.bind_addr`), such as `http://127.0.0.1:8080`. In a page it may be a path: `/patina/`. */
-  url: string | URL;
-  /** What the agent's `api.authorization` demands. */
-  token?: string;
-  /** Used in place of the global `fetch`: for proxies, certificates, tests. */
-  fetch?: typeof fetch;
-}
+import { type Agent, Agents } from "./agents.ts";
+import { PatinaError, RequestError } from "./errors.ts";
+import { Exchange, type Patience } from "./exchange.ts";
+import { describe, factsOf, mayPass, noAnswer, refusal, unreached } from "./failure.ts";
+import type { ClientSettings, Logger, TokenSource } from "./options.ts";
+import { defaultReconnect, defaultResend, pauseBefore, type ReconnectOptions } from "./retry.ts";
+import { now, onAbort, pause } from "./signals.ts";
+import type { Body } from "./statements.ts";
 
 export interface Call {
   method: "GET" | "POST";
@@ -18,138 +14,205 @@ export interface Call {
   query?: Record<string, string | number | undefined>;
   /** Of a transaction: under the same key it runs once, however often it is sent. */
   key?: string;
-  /** JSON. */
-  body?: string;
+  body?: Body;
   signal?: AbortSignal;
+  /** Where it has a place until the head of its answer has come. */
+  gate?: keyof Agent["gates"];
+  /** Seconds that the agent may be silent. Undefined: as long as it says that it is there. */
+  patience?: number;
 }
 
-/** A line of a stream: one of these. */
-export interface Line {
-  columns?: string[];
-  row?: [id: number, cells: Cell[]];
-  eoq?: { change_id: number };
-  /** Of a subscription an array, of all changes an object. */
-  change?: unknown;
-  notify?: ["update" | "delete", Cell[]];
-  position?: number;
-  missing?: { id: number; tables: string[] };
-  error?: string;
-}
+/** A slow line, on which a large request is given the time that it needs. */
+const bytesPerSecond = 100_000;
 
-/** Sends requests, and makes errors that say what to do of everything that can go wrong with them. */
+/** Sends a request to an agent once, and makes errors that say what to do of everything that can go wrong with it. */
 export class Transport {
-  readonly url: URL;
-  readonly #token?: string;
+  readonly agents: Agents;
+  readonly resend: ReconnectOptions;
+  readonly reconnect: ReconnectOptions;
+  readonly silenceSeconds: number;
+  readonly graceSeconds: number;
+  readonly maxStreams?: number;
+  readonly #token?: string | TokenSource;
   readonly #fetch: typeof fetch;
+  readonly #logger?: Logger;
+  readonly #onReconnect: ClientSettings["onReconnect"];
+  /** The questions whether an agent is there that are on their way, so that many requests share one. */
+  readonly #probes = new Map<string, Promise<unknown>>();
 
-  constructor(options: TransportOptions) {
-    const page = globalThis.location?.href;
-    const url = URL.canParse(`${options.url}`, page) ? new URL(options.url, page) : undefined;
-    if (!url?.protocol.startsWith("http")) {
-      throw new PatinaError(`url is ${options.url}, but must be like http://127.0.0.1:8080`);
+  constructor(options: ClientSettings) {
+    this.agents = new Agents(options.url, atLeast(1, "maxRequests", options.maxRequests ?? 64));
+    this.resend = { ...defaultResend, ...options.resend };
+    this.reconnect = { ...defaultReconnect, ...options.reconnect };
+    this.silenceSeconds = atLeast(2, "silenceSeconds", options.silenceSeconds ?? 45);
+    this.graceSeconds = atLeast(0.1, "graceSeconds", options.graceSeconds ?? 5);
+    this.maxStreams = options.maxStreams === undefined ? undefined : atLeast(1, "maxStreams", options.maxStreams);
+    this.#token = typeof options.token === "string" ? checked(options.token) : options.token ?? undefined;
+    if (this.#token !== undefined && this.agents.all.some((agent) => agent.basic !== undefined)) {
+      throw new PatinaError("url has a name or password, and there is a token, but a request has room for one of them: leave one out");
     }
-    if (!url.pathname.endsWith("/")) url.pathname += "/";
-    this.url = url;
-    this.#token = options.token;
     this.#fetch = options.fetch ?? ((input, init) => fetch(input, init));
+    this.#logger = options.logger;
+    this.#onReconnect = options.onReconnect;
   }
 
-  /** The answer to a request that succeeded. */
-  async send(call: Call): Promise<Response> {
-    const url = new URL(call.path, this.url);
-    for (const [name, value] of Object.entries(call.query ?? {})) {
-      if (value !== undefined) url.searchParams.set(name, `${value}`);
-    }
-    const headers: Record<string, string> = {};
-    if (call.body !== undefined) headers["content-type"] = "application/json";
-    if (call.key !== undefined) headers["idempotency-key"] = call.key;
-    if (this.#token !== undefined) headers.authorization = `Bearer ${this.#token}`;
-    const place = `${call.method} ${url.origin}${url.pathname}`;
-    // Called without `this`, which browsers demand of their own.
-    const send = this.#fetch;
-    let response: Response;
+  /** A request that succeeded, as far as the head of its answer. Whoever gets it reads it to its end, or closes it. */
+  async send(agent: Agent, call: Call): Promise<Exchange> {
+    const { body } = call;
+    if (body?.compact === undefined || agent.takesCompact === false) return await this.#send(agent, call, body?.plain());
     try {
-      // Browsers let equal requests wait for each other, in the hope that the first one's answer can be stored.
-      response = await send(url, { method: call.method, headers, body: call.body, signal: call.signal, cache: "no-store" });
+      const exchange = await this.#send(agent, call, body.compact);
+      agent.takesCompact = true;
+      return exchange;
     } catch (error) {
+      // Former agents and Corrosion refuse the form before anything runs.
+      const isOfForm = error instanceof RequestError && !/idempotency.key/.test(error.reason) &&
+        (error.status === 422 || (error.status === 400 && !factsOf(error).isAgents));
+      if (!isOfForm) throw error;
+    }
+    const exchange = await this.#send(agent, call, body.plain());
+    agent.takesCompact = false;
+    return exchange;
+  }
+
+  /**
+   * Of several agents, makes sure that this one is there, unless it has answered within `seconds`. So one that hangs or is off costs
+   * `graceSeconds`, and is sent nothing of which nobody could say afterwards whether it ran.
+   */
+  async check(agent: Agent, seconds: number, signal?: AbortSignal): Promise<void> {
+    if (this.agents.all.length === 1 || now() - agent.answeredAt < seconds) return;
+    signal?.throwIfAborted();
+    const error = await new Promise((resolve, reject) => {
+      const forget = onAbort(signal, () => reject(signal!.reason));
+      this.#probe(agent, this.graceSeconds).then(resolve).finally(forget);
+    });
+    if (error === undefined || (error instanceof RequestError && !error.isTemporary)) return;
+    throw noAnswer((error as Error).message, { ...factsOf(error), isUnsent: true }, error);
+  }
+
+  /** Tells of a failure, and waits until the next attempt is due. */
+  async pause(error: Error, failures: number, options: ReconnectOptions, signal?: AbortSignal): Promise<void> {
+    const milliseconds = pauseBefore(failures, options, Math.random());
+    this.log("warn", `${error.message} (next attempt in ${Math.round(milliseconds)} ms)`);
+    this.#onReconnect?.(error, milliseconds);
+    await pause(milliseconds, signal);
+  }
+
+  /** Puts an agent at the end of the list. */
+  failed(agent: Agent, error: Error): void {
+    if (this.agents.all.length === 1) return;
+    if (this.agents.inOrder[0] === agent) this.log("warn", `${error.message} (another agent is asked from now on)`);
+    this.agents.failed(agent);
+  }
+
+  log(level: keyof Logger, message: string): void {
+    try {
+      this.#logger?.[level]?.(`patina: ${message}`);
+    } catch {
+      // A log that fails must not make a failure of a transaction that is committed.
+    }
+  }
+
+  /** What the agent's health was answered with, if that is an error. */
+  #probe(agent: Agent, patience: number): Promise<unknown> {
+    const name = `${agent.url} ${patience}`;
+    let probe = this.#probes.get(name);
+    if (probe === undefined) {
+      probe = this.#send(agent, { method: "GET", path: "v1/health", patience })
+        .then((exchange) => exchange.text()).then(() => undefined, (error) => error).finally(() => this.#probes.delete(name));
+      this.#probes.set(name, probe);
+    }
+    return probe;
+  }
+
+  #watch(agent: Agent): Patience {
+    let misses = 0;
+    const isThere = async () => {
+      const error = await this.#probe(agent, this.silenceSeconds * 2 / 3);
+      misses = mayPass(error) && !factsOf(error).isAgents ? misses + 1 : 0;
+      // An agent that takes no new connection may be finishing those that it has, but not for long.
+      return !factsOf(error).isSilence && misses < 3;
+    };
+    return { everySeconds: this.silenceSeconds / 3, isThere };
+  }
+
+  /** @param refused The token that the agent did not take a moment ago. */
+  async #send(agent: Agent, call: Call, body?: string, refused?: { token: string; error: Error }): Promise<Exchange> {
+    const address = agent.url.href + call.path;
+    const patience = call.patience === undefined ? this.#watch(agent) : call.patience + (body?.length ?? 0) / bytesPerSecond;
+    const exchange = new Exchange(agent, `${call.method} ${address}`, patience, call.signal);
+    const gate = call.gate && agent.gates[call.gate];
+    let token: string | undefined;
+    try {
+      const left = gate === undefined || gate.enter() ? patience : await exchange.enter(gate);
+      try {
+        token = typeof this.#token === "function" ? await this.#ask(this.#token, exchange, refused !== undefined) : this.#token;
+        if (refused !== undefined && refused.token === token) throw refused.error;
+        const headers: Record<string, string> = {};
+        if (body !== undefined) headers["content-type"] = "application/json";
+        if (call.key !== undefined) headers["idempotency-key"] = call.key;
+        const authorization = token === undefined ? agent.basic : `Bearer ${token}`;
+        if (authorization !== undefined) headers.authorization = authorization;
+        const url = new URL(address + queryOf(call));
+        const began = now();
+        // Browsers let equal requests wait for each other, in the hope that the first one's answer can be stored.
+        const answer = this.#start(exchange, url, { method: call.method, headers, body, signal: exchange.signal, cache: "no-store" });
+        const { status } = await exchange.wait(answer, (error) => unreached(exchange.place, url, error), {
+          patience: left,
+        });
+        if (status < 502) agent.answeredAt = now();
+        if (this.#logger) this.log("debug", `${exchange.place}: ${status} after ${Math.round((now() - began) * 1_000)} ms`);
+      } finally {
+        gate?.leave();
+      }
+      if (exchange.response.ok) return exchange;
+      const text = await exchange.text().catch(() => undefined);
       call.signal?.throwIfAborted();
-      const isForeign = globalThis.location !== undefined && location.origin !== url.origin;
-      const setting = isForeign
-        ? "does its api.allowed_origins (to write: api.writing_origins) name this page's origin"
-        : "is this its api.bind_addr";
-      throw new ConnectionError(`${place}: no answer from the agent (${describe(error)}). Is it running, and ${setting}?`, {
-        cause: error,
-      });
-    }
-    if (response.ok) return response;
-    const reason = reasonOf(await response.text().catch(() => "")) || response.statusText || "no reason given";
-    throw new RequestError(`${place}: ${response.status}, ${reason}${advice[response.status] ?? ""}`, response.status, reason);
-  }
-
-  /** The JSON of a short answer. */
-  async json<T>(call: Call): Promise<T> {
-    const response = await this.send(call);
-    try {
-      return parseLine(await response.text()) as T;
+      throw refusal(exchange.place, exchange.response, text, agent.basic !== undefined);
     } catch (error) {
-      throw broken(response, error, call.signal);
+      exchange.close();
+      const isOfToken = error instanceof RequestError && (error.status === 401 || error.status === 403);
+      if (!isOfToken || typeof this.#token !== "function" || refused !== undefined) throw error;
+      return await this.#send(agent, call, body, { token: token!, error });
     }
   }
-}
 
-/**
- * The lines of an answer; those that arrive together are one batch. Whoever stops reading closes the connection.
- *
- * A last line without an end was cut off, and is left out.
- */
-export async function* readLines(response: Response, signal?: AbortSignal): AsyncGenerator<Line[]> {
-  const reader = response.body!.getReader();
-  const decoder = new TextDecoder();
-  let rest = "";
-  try {
-    for (;;) {
-      const { done, value } = await reader.read().catch((error) => {
-        throw broken(response, error, signal);
-      });
-      if (done) return;
-      const pieces = decoder.decode(value, { stream: true }).split("\n");
-      pieces[0] = rest + pieces[0];
-      rest = pieces.pop()!;
-      const lines = pieces.filter((line) => line !== "");
-      if (lines.length > 0) yield lines.map((line) => parseLine(line) as Line);
-    }
-  } finally {
-    // Of a stream that broke there is nothing left to cancel.
-    await reader.cancel().catch(() => {});
+  /** Calls `fetch` without `this`, which browsers demand of their own. What it throws at once is a failure like any other. */
+  async #start(exchange: Exchange, url: URL, init: RequestInit): Promise<Response> {
+    const send = this.#fetch;
+    return exchange.answered(await send(url, init));
+  }
+
+  async #ask(source: TokenSource, exchange: Exchange, refused: boolean): Promise<string> {
+    // It may well need the network that has just failed.
+    const failure = (error: unknown) =>
+      noAnswer(`${exchange.place}: the token function failed (${describe(error)})`, { isUnsent: true }, error);
+    let timer: ReturnType<typeof setTimeout>;
+    const seconds = Math.min(this.silenceSeconds, typeof exchange.patience === "number" ? exchange.patience : Infinity, 86_400);
+    const token = new Promise<string>((resolve, reject) => {
+      const message = `${exchange.place}: the token function did not answer within ${Math.round(seconds)} s`;
+      timer = setTimeout(() => exchange.close(noAnswer(message, { isUnsent: true, isSilence: true })), seconds * 1_000);
+      Promise.resolve(source({ refused })).then(resolve, reject);
+    });
+    return checked(await exchange.wait(token, failure, { patience: Infinity }).finally(() => clearTimeout(timer)));
   }
 }
 
-/** What to throw when an answer ends too early. */
-export function broken(response: Response, error: unknown, signal?: AbortSignal): unknown {
-  if (signal?.aborted) return signal.reason;
-  return new ConnectionError(`${response.url}: the connection broke in the middle of the answer (${describe(error)})`, {
-    cause: error,
-  });
-}
-
-const advice: Record<number, string> = {
-  401: ". Give the client the agent's bearer token: new Client({ url, token })",
-  404: ". Is this the URL of an agent's HTTP API?",
-  503: ". Try again later, or ask another agent",
-};
-
-/** Agents answer with text, `{"error":…}` or, to a transaction, `{"results":[{"error":…}]}`. */
-function reasonOf(body: string): string {
-  try {
-    const answer = JSON.parse(body);
-    return answer.error ?? answer.results[0].error;
-  } catch {
-    return body.trim();
+function queryOf({ query }: Call): string {
+  let text = "";
+  for (const name in query) {
+    if (query[name] !== undefined) text += `${text === "" ? "?" : "&"}${name}=${encodeURIComponent(query[name])}`;
   }
+  return text;
 }
 
-/** Node says what happened in the cause alone. */
-function describe(error: unknown): string {
-  const { message, cause } = error as Error;
-  return cause instanceof Error && cause.message !== "" ? cause.message : message;
+/** Without the line feed that a file ends with. The message must not show it: messages get into logs. */
+function checked(token: unknown): string {
+  if (typeof token === "string" && /^[ -~]+$/.test(token.trim())) return token.trim();
+  throw new PatinaError("token is empty, or has characters that are not printable ASCII: pass the agent's bearer token, or none");
+}
+
+function atLeast(least: number, name: string, value: number): number {
+  if (value >= least) return value;
+  throw new PatinaError(`${name} is ${value}, but must be at least ${least}`);
 }

@@ -1,3 +1,4 @@
+import { fromBase64 } from "./base64.ts";
 import { PatinaError } from "./errors.ts";
 
 /**
@@ -9,7 +10,7 @@ export type Value = null | number | bigint | string | Uint8Array;
 
 /**
  * What a statement's parameter may be. `true` and `false` are stored as 1 and 0, a number without a fraction as INTEGER, arrays and other
- * objects as JSON text.
+ * objects as JSON text, unless an `Adapter` makes something else of them.
  */
 export type Parameter = Value | boolean | object;
 
@@ -22,61 +23,25 @@ export type Statement = string | readonly [sql: string, parameters?: ParameterVa
 /** A row by the names of its columns. */
 export type Row = Record<string, Value>;
 
-/** The JSON of a statement. Throws a `PatinaError` for a value that would not arrive as it is. */
-export function encodeStatement(statement: Statement): string {
-  if (typeof statement === "string") return JSON.stringify(statement);
-  const [sql, parameters = []] = statement;
-  return `[${JSON.stringify(sql)},${encodeParameters(parameters)}]`;
-}
+/** What is stored in place of a parameter that is an object; undefined for one that it does not know. */
+export type Adapter = (value: object) => Parameter | undefined;
 
-function encodeParameters(parameters: ParameterValues): string {
-  if (Array.isArray(parameters)) {
-    return `[${parameters.map((value, index) => encodeValue(value, `${index + 1}`)).join()}]`;
-  }
-  const members = Object.entries(parameters).map(([name, value]) => {
-    // The agent would bind NULL to a name that it does not find.
-    if (!/^[:@$]/.test(name)) throw new PatinaError(`parameter ${name}: write the name as in the SQL, such as ":${name}"`);
-    return `${JSON.stringify(name)}:${encodeValue(value, name)}`;
-  });
-  return `{${members.join()}}`;
-}
-
-function encodeValue(value: Parameter, name: string): string {
-  if (value instanceof Uint8Array) return `[${value.join()}]`;
-  if (typeof value === "bigint" && BigInt.asIntN(64, value) === value) return `${value}`;
-  if (typeof value === "number" && Number.isFinite(value)) return JSON.stringify(value);
-  if (value === null || typeof value === "string" || typeof value === "boolean") return JSON.stringify(value);
-  // The agent would do the same, but take an array of small integers for a BLOB.
-  const kind = Object.prototype.toString.call(value);
-  if (kind === "[object Array]" || kind === "[object Object]") return JSON.stringify(JSON.stringify(value));
-  const shown = typeof value === "object" ? kind : `${value}`;
-  throw new PatinaError(
-    `parameter ${name} is ${shown}: pass null, a boolean, a finite number, a bigint of 64 bits, a string, a Uint8Array, or what JSON has`,
-  );
-}
-
-/** A value as it travels: a BLOB is an array of integers, and an integer that would lose digits an object (`parseLine`). */
-export type Cell = null | number | string | number[] | { integer: string };
-
-/** Strings whole, so that digits inside of them are left alone, and numbers whole. */
-const stringsAndNumbers = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[-+.eE\d]*/g;
-
-/** Like `JSON.parse`, but no integer loses digits: one that would becomes `{"integer":"…"}`, which no cell is otherwise. */
-export function parseLine(line: string): unknown {
-  if (!/\d{16}/.test(line)) return JSON.parse(line);
-  return JSON.parse(line.replace(stringsAndNumbers, (token) => {
-    const isExact = !/^-?\d+$/.test(token) || Number.isSafeInteger(Number(token));
-    return isExact ? token : `{"integer":"${token}"}`;
-  }));
-}
+/** A value as it travels: a BLOB is an array of integers or base64, and an integer that would lose digits an object (`parseLine`). */
+export type Cell = null | number | string | number[] | { base64: string } | { integer: string };
 
 export function decodeCell(cell: Cell): Value {
   if (cell === null || typeof cell !== "object") return cell;
-  return Array.isArray(cell) ? Uint8Array.from(cell) : BigInt(cell.integer);
+  if (Array.isArray(cell)) return new Uint8Array(cell);
+  return "base64" in cell ? fromBase64(cell.base64) : BigInt(cell.integer);
 }
 
+/** In the same array. */
 export function decodeCells(cells: Cell[]): Value[] {
-  return cells.map(decodeCell);
+  const values = cells as Value[];
+  for (let index = 0; index < cells.length; index += 1) {
+    if (typeof cells[index] === "object") values[index] = decodeCell(cells[index]);
+  }
+  return values;
 }
 
 /** As SQLite does it: the second `id` is `id:1`. */
@@ -91,10 +56,17 @@ export function uniqueNames(columns: string[]): string[] {
 }
 
 /** How cells become an object. Throws a `PatinaError` when two columns have one name, because a value would be lost. */
-export function objectShape<T>(columns: string[]): (cells: Cell[]) => T {
+export function objectShape<T>(columns: string[], reader?: (row: Row) => T): (cells: Cell[]) => T {
   const twice = columns.find((name, index) => columns.indexOf(name) !== index);
   if (twice !== undefined) {
     throw new PatinaError(`two columns are named ${twice}: give one another name with AS, or read the rows as arrays`);
   }
-  return (cells) => Object.fromEntries(cells.map((cell, index) => [columns[index], decodeCell(cell)])) as T;
+  // A copy has all members at once, and one that is called `__proto__` as its own.
+  const empty: Row = Object.fromEntries(columns.map((name) => [name, null]));
+  const names = [...columns];
+  return (cells) => {
+    const row = { ...empty };
+    for (let index = 0; index < names.length; index += 1) row[names[index]] = decodeCell(cells[index]);
+    return reader ? reader(row) : row as T;
+  };
 }

@@ -1,102 +1,44 @@
-import { createSocket } from "node:dgram";
-import { once } from "node:events";
-import { Client, type ClientOptions, ConnectionError } from "../src/mod.ts";
+import type { ClientSettings } from "../src/mod.ts";
+import { startAgent, type TestAgent } from "../src/testing.ts";
 
 const schema = `
 CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT '', data BLOB, ratio REAL);
 CREATE TABLE other (name TEXT NOT NULL PRIMARY KEY, number INTEGER);
 `;
 
-/** A real agent with a directory of its own. `await using` ends it. */
-export class Agent implements AsyncDisposable {
-  #process?: Deno.ChildProcess;
+export const patient = { firstPause: 20, longestPause: 50, attempts: 1_000 };
 
-  private constructor(readonly directory: string, readonly url: string, readonly gossip: string) {}
-
-  /**
-   * @param api Lines of the configuration's section `[api]`.
-   * @param peer Another agent of the same cluster.
-   */
-  static async start(api = "", peer?: Agent): Promise<Agent> {
-    const directory = await Deno.makeTempDir({ prefix: "patina-client-" });
-    const port = freeTCPPort();
-    const gossip = `127.0.0.1:${await freeUDPPort()}`;
-    await Deno.writeTextFile(`${directory}/schema.sql`, schema);
-    await Deno.writeTextFile(
-      `${directory}/config.toml`,
-      `
-[db]
-path = "${directory}/patina.db"
-schema_paths = ["${directory}/schema.sql"]
-[admin]
-uds_path = "${directory}/admin.sock"
-[gossip]
-bind_addr = "${gossip}"
-bootstrap = [${peer ? `"${peer.gossip}"` : ""}]
-plaintext = true
-[api]
-bind_addr = "127.0.0.1:${port}"
-${api}
-`,
-    );
-    await using started = new AsyncDisposableStack();
-    const agent = started.use(new Agent(directory, `http://127.0.0.1:${port}`, gossip));
-    await agent.restart();
-    started.move();
-    return agent;
-  }
-
-  /** A client that wastes no time between attempts. */
-  client(options: Partial<ClientOptions> = {}): Client {
-    const patience = { firstPause: 20, longestPause: 50, attempts: 1_000 };
-    return new Client({ url: this.url, reconnect: patience, resend: patience, ...options });
-  }
-
-  /** Starts the agent, and waits until it answers, if only that it wants a token. */
-  async restart(): Promise<void> {
-    const patina = Deno.env.get("PATINA");
-    if (!patina) throw new Error("set PATINA to the path of an agent, or run test.sh");
-    const command = new Deno.Command(patina, {
-      args: ["--config", `${this.directory}/config.toml`, "agent"],
-      stdin: "null",
-      stdout: "null",
-      stderr: "null",
-    });
-    const process = this.#process = command.spawn();
-    let code: number | undefined;
-    process.status.then((status) => {
-      code = status.code;
-      if (this.#process === process) this.#process = undefined;
-    });
-    for (;;) {
-      const error = await this.client().health().then(() => undefined, (error) => error);
-      if (!(error instanceof ConnectionError)) return;
-      if (code !== undefined) throw new Error(`the agent ended with ${code}: run it with ${this.directory}/config.toml to see why`);
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-  }
-
-  /** Waits for the end. SIGKILL is like a power switch for the process, SIGTERM asks it to leave. */
-  async kill(signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<void> {
-    this.#process?.kill(signal);
-    await this.#process?.status;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.kill();
-    await Deno.remove(this.directory, { recursive: true });
-  }
+/**
+ * A real agent, whose clients waste no time between attempts.
+ *
+ * @param api Lines of the configuration's section `[api]`.
+ */
+export async function start(api = "", peer?: TestAgent): Promise<TestAgent> {
+  const agent = await startAgent({ schema, api, peer });
+  const client = agent.client.bind(agent);
+  return Object.assign(agent, {
+    client: (options: Partial<ClientSettings> = {}) => client({ reconnect: patient, resend: patient, ...options }),
+  });
 }
 
-function freeTCPPort(): number {
+export function freePort(): number {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   return listener.addr.port;
 }
 
-async function freeUDPPort(): Promise<number> {
-  const socket = createSocket("udp4").bind(0, "127.0.0.1");
-  await once(socket, "listening");
-  const { port } = socket.address();
-  socket.close();
-  return port;
+/** Runs a program to its end, and gives what it printed. Throws when it fails. */
+export async function run(program: string, args: string[], options: Deno.CommandOptions = {}): Promise<{ out: string; errors: string }> {
+  const { success, stdout, stderr } = await new Deno.Command(program, { args, ...options }).output();
+  const [out, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
+  if (!success) throw new Error(`${program} ${args.join(" ")} failed:\n${out}${errors}`);
+  return { out, errors };
+}
+
+/** An HTTPS server whose authority nobody trusts. */
+export async function untrusted(directory: string): Promise<Deno.HttpServer<Deno.NetAddr>> {
+  const patina = Deno.env.get("PATINA")!;
+  await run(patina, ["tls", "ca", "generate"], { cwd: directory });
+  await run(patina, ["tls", "server", "generate", "127.0.0.1"], { cwd: directory });
+  const [cert, key] = ["cert", "key"].map((name) => Deno.readTextFileSync(`${directory}/server_${name}.pem`));
+  return Deno.serve({ hostname: "127.0.0.1", port: 0, cert, key, onListen() {} }, () => new Response());
 }

@@ -2,22 +2,16 @@
 
 import { deepStrictEqual as equal, ok, rejects } from "node:assert/strict";
 import { LostError, RequestError, type SubscriptionEvent } from "../src/mod.ts";
-import { Agent } from "./agent.ts";
+import { start } from "./agent.ts";
+import { take } from "./mocks.ts";
 
 interface Note {
   id: number;
   text: string;
 }
 
-/** The next events of a stream, without leaving it. */
-async function take<E>(stream: AsyncGenerator<E>, count: number): Promise<E[]> {
-  const events: E[] = [];
-  while (events.length < count) events.push((await stream.next()).value);
-  return events;
-}
-
 Deno.test("transactions and queries", async (test) => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const client = agent.client();
 
   await test.step("one statement, and several in one transaction", async () => {
@@ -115,14 +109,14 @@ Deno.test("transactions and queries", async (test) => {
 });
 
 Deno.test("a token", async () => {
-  await using agent = await Agent.start('authorization = { bearer-token = "secret" }');
+  await using agent = await start('authorization = { bearer-token = "secret" }');
   equal((await agent.client({ token: "secret" }).health()).members, 1);
   await rejects(agent.client().health(), /401, .*new Client\(\{ url, token \}\)/);
   await rejects(agent.client({ token: "other" }).health(), (error: Error) => !error.message.includes("other"));
 });
 
 Deno.test("a transaction whose answer is lost runs once, also when another program sends it again", async () => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const insert = "INSERT INTO notes (id) VALUES (1) RETURNING id";
   let isBack: Promise<void> | undefined;
   const losing = agent.client({
@@ -144,8 +138,8 @@ Deno.test("a transaction whose answer is lost runs once, also when another progr
 });
 
 Deno.test("what one node writes is read at another, and is safe there", async () => {
-  await using agent = await Agent.start();
-  await using other = await Agent.start("", agent);
+  await using agent = await start();
+  await using other = await start("", agent);
   const [writer, reader] = [agent.client(), other.client()];
   while (!await reader.ready()) await new Promise((resolve) => setTimeout(resolve, 20));
   const first = await writer.execute("INSERT INTO notes (id) VALUES (1)");
@@ -162,7 +156,7 @@ Deno.test("what one node writes is read at another, and is safe there", async ()
 });
 
 Deno.test("a subscription goes on after kill -9 and SIGTERM, and tells each change once", async () => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const breaks: Error[] = [];
   const client = agent.client({ onReconnect: (error) => breaks.push(error) });
   await client.execute("INSERT INTO notes (id, text) VALUES (1, 'a')");
@@ -193,7 +187,7 @@ Deno.test("a subscription goes on after kill -9 and SIGTERM, and tells each chan
 });
 
 Deno.test("a forgotten subscription is an error, or begins anew", async () => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const client = agent.client();
   await client.execute("INSERT INTO notes (id, text) VALUES (1, 'a')");
   const sql = "SELECT id, text FROM notes";
@@ -224,7 +218,7 @@ Deno.test("a forgotten subscription is an error, or begins anew", async () => {
 });
 
 Deno.test("updates of a table say when to read it", async () => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const client = agent.client();
   const updates = client.updates("other");
   equal((await updates.next()).value, { type: "begin" });
@@ -240,7 +234,7 @@ Deno.test("updates of a table say when to read it", async () => {
 });
 
 Deno.test("all changes, after a crash and in another run too", async () => {
-  await using agent = await Agent.start();
+  await using agent = await start();
   const client = agent.client();
   const changes = client.changes({ tables: ["notes"] });
   const begin = (await changes.next()).value!;

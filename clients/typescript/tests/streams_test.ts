@@ -3,49 +3,7 @@
 import { deepStrictEqual as equal, ok, rejects, throws } from "node:assert/strict";
 import { Client, ConnectionError, defaultReconnect, LostError, RequestError } from "../src/mod.ts";
 import { pauseBefore } from "../src/retry.ts";
-
-type Answer = { status?: number; chunks?: string[]; end?: "clean" | "broken" | "open" };
-
-/** A client whose requests get these answers, one after the other; then nobody answers. `asked` is what it sent. */
-function script(answers: Answer[], attempts = 3) {
-  const asked: string[] = [];
-  const keys: (string | null)[] = [];
-  const client = new Client({
-    url: "http://agent.test/base",
-    reconnect: { firstPause: 0, attempts },
-    resend: { firstPause: 0, attempts },
-    fetch: (input, init) => {
-      keys.push(new Headers(init?.headers).get("idempotency-key"));
-      asked.push(`${init?.method} ${`${input}`.slice("http://agent.test/".length)}`);
-      const answer = answers.shift();
-      if (!answer) return Promise.reject(new TypeError("refused"));
-      const { status = 200, chunks = [], end = "broken" } = answer;
-      const body = new ReadableStream({
-        pull(controller) {
-          const chunk = chunks.shift();
-          if (chunk !== undefined) controller.enqueue(new TextEncoder().encode(chunk));
-          else if (end === "clean") controller.close();
-          else if (end === "broken") controller.error(new TypeError("reset"));
-          else return new Promise(() => {});
-        },
-      });
-      return Promise.resolve(new Response(body, { status, headers: { "corro-query-id": "ID" } }));
-    },
-  });
-  return { client, asked, keys };
-}
-
-async function collect<E>(stream: AsyncIterable<E>): Promise<{ events: E[]; error?: unknown }> {
-  const events: E[] = [];
-  try {
-    for await (const event of stream) events.push(event);
-    return { events };
-  } catch (error) {
-    return { events, error };
-  }
-}
-
-const rows = '{"columns":["a"]}\n{"row":[1,["x"]]}\n{"eoq":{"time":0.1,"change_id":4}}\n';
+import { type Answer, collect, rows, script } from "./mocks.ts";
 
 Deno.test("lines are put together from any pieces", async () => {
   const text = '{"columns":["a"]}\n{"row":[1,["💡"]]}\n{"row":[2,["b"]]}\n{"eoq":{"time":0.1}}\n';
@@ -66,11 +24,11 @@ Deno.test("a query that is cut off, or fails on its way, is an error", async () 
   await rejects(failed, { name: "RequestError", reason: "interrupted" });
 });
 
-Deno.test("queries are sent once, and so are subscriptions that have not begun", async () => {
+Deno.test("queries and subscriptions that have not begun are sent as often as transactions", async () => {
   const { client, asked } = script([]);
   await rejects(client.query("SELECT 1").all(), /POST http:\/\/agent.test\/base\/v1\/queries: no answer from the agent \(refused\)/);
   await rejects(client.subscribe("SELECT 1").next(), ConnectionError);
-  equal(asked.length, 2);
+  equal(asked.length, 8);
 });
 
 Deno.test("transactions are sent under one key until there is an answer", async () => {
@@ -85,7 +43,10 @@ Deno.test("transactions are sent under one key until there is an answer", async 
   await rejects(script([busy, busy], 1).client.execute("DELETE FROM a"), { name: "RequestError", status: 503 });
   // The answer that was lost may have been a success, unless another one says that it was none.
   await rejects(script([{}, busy], 1).client.execute("DELETE FROM a"), { name: "ConnectionError" });
-  await rejects(script([{}, { ...busy, status: 500 }], 1).client.execute("DELETE FROM a"), { name: "RequestError", status: 500 });
+  await rejects(script([{}, { ...busy, status: 500, chunks: ['{"results":[{"error":"no"}]}'] }], 1).client.execute("DELETE FROM a"), {
+    name: "RequestError",
+    status: 500,
+  });
 });
 
 Deno.test("a subscription goes on behind the last change, however its stream ended", async () => {
@@ -103,7 +64,8 @@ Deno.test("a subscription goes on behind the last change, however its stream end
     { type: "delete", id: 2, row: { a: "z" }, change: 7 },
   ]);
   ok(error instanceof LostError && error.reason === "unknown");
-  equal(asked, ["POST base/v1/subscriptions", ...[5, 5, 6, 7].map((id) => `GET base/v1/subscriptions/ID?from=${id}&skip_rows=true`)]);
+  const again = [5, 5, 6, 7].map((id) => `GET base/v1/subscriptions/ID?from=${id}&skip_rows=true&heartbeat=15`);
+  equal(asked, ["POST base/v1/subscriptions?heartbeat=15", ...again]);
 });
 
 Deno.test("whatever was missed is told: by an error, or by another beginning", async () => {

@@ -1,0 +1,126 @@
+// What a failure says about the request that met it: whether it may have run, and whether another attempt can help.
+
+import { ConnectionError, RequestError } from "./errors.ts";
+
+/** What the library knows of one of its errors, and programs need not. */
+export interface Facts {
+  /** Nothing has left this process. */
+  isUnsent?: boolean;
+  /** Waiting does not mend it. */
+  isLasting?: boolean;
+  /** The time for an answer is used up. */
+  isSilence?: boolean;
+  /** Of a refusal: its body is an agent's, and no proxy's. */
+  isAgents?: boolean;
+  /** Of a refusal: the agent has looked for the transaction's key, and run its statements in vain. */
+  isVerdict?: boolean;
+  /** Of a refusal, such as `history_lost`. */
+  code?: string;
+}
+
+const known = new WeakMap<object, Facts>();
+
+export function factsOf(error: unknown): Facts {
+  return known.get(error as object) ?? {};
+}
+
+export function noAnswer(message: string, facts: Facts = {}, cause?: unknown): ConnectionError {
+  const error = new ConnectionError(message, cause === undefined ? undefined : { cause });
+  known.set(error, facts);
+  return error;
+}
+
+export function mayPass(error: unknown): error is Error {
+  return error instanceof ConnectionError || (error instanceof RequestError && error.isTemporary);
+}
+
+/** Whether to ask the same agent again would only use up more time. */
+export function isHopeless(error: unknown): boolean {
+  const { isLasting = false, isSilence = false } = factsOf(error);
+  return isLasting || isSilence;
+}
+
+/** Whether this runs in a browser, whose `fetch` does not say why it failed and has few connections. */
+export const isInBrowser: boolean = !("Deno" in globalThis) && globalThis.location !== undefined &&
+  (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node === undefined;
+
+const trust = "Pass its authority: NODE_EXTRA_CA_CERTS=ca_cert.pem for Node, --cert ca_cert.pem for Deno";
+
+/** What happens before a request is sent and stays so, by the codes of Node and the words of Deno. */
+const mistakes: [RegExp, advice: string][] = [
+  [/ERR_TLS_CERT_ALTNAME_INVALID|invalid peer certificate: .*(NotValidForName|not valid for name)/, "Use a name that its certificate has"],
+  [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|invalid peer certificate: .*([Ee]xpired|not valid yet)/, "Renew its certificate, or set the clock"],
+  [/UNABLE_TO_VERIFY_LEAF_SIGNATURE|UNABLE_TO_GET_ISSUER_CERT|SELF_SIGNED_CERT|invalid peer certificate/, trust],
+  [/ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)|\(Connect\): received corrupt message/, "It speaks no HTTPS there: use http://"],
+  [/^ ?bad port$|Requests to port \d+ are blocked/, "fetch refuses this port: give the agent another one"],
+  [/Requires net access/, "Start Deno with --allow-net"],
+];
+
+/** The error for a `fetch` that failed. What it does not know for certain to be unsent may have been sent. */
+export function unreached(place: string, url: URL, error: unknown): ConnectionError {
+  const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as SystemError;
+  const said = `${cause.code ?? ""} ${describe(error)}`;
+  const advice = mistakes.find(([pattern]) => pattern.test(said))?.[1];
+  const message = `${place}: no answer from the agent (${describe(error)})`;
+  if (advice !== undefined) return noAnswer(`${message}. ${advice}`, { isUnsent: true, isLasting: true }, error);
+  const isForeign = isInBrowser && location.origin !== url.origin;
+  const setting = isForeign
+    ? "does its api.allowed_origins (to write: api.writing_origins) name this page's origin"
+    : "is this its api.bind_addr";
+  const isUnsent = (cause.errors ?? [cause]).every(isOfConnecting) || said.includes("client error (Connect)");
+  return noAnswer(`${message}. Is it running, and ${setting}?`, { isUnsent, isSilence: cause.code === "UND_ERR_HEADERS_TIMEOUT" }, error);
+}
+
+interface SystemError {
+  code?: string;
+  syscall?: string;
+  /** Of a name with several addresses. */
+  errors?: SystemError[];
+}
+
+function isOfConnecting({ code, syscall }: SystemError): boolean {
+  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
+}
+
+/** Node and Deno say what happened in the cause alone. */
+export function describe(error: unknown): string {
+  if (!(error instanceof Error)) return `${error}`;
+  return (error.cause instanceof Error && error.cause.message !== "" ? error.cause.message : error.message).trim();
+}
+
+const advice: Record<number, string> = {
+  401: ". Give the client the agent's bearer token: new Client({ url, token })",
+  404: ". Is this the URL of an agent's HTTP API?",
+  503: ". Try again later, or ask another agent",
+};
+
+/** Characters of a reason that is no agent's JSON: proxies send whole pages. */
+const longestText = 1_000;
+
+const aboutPassword = ": the url has a name or password, which only a proxy takes. Give an agent a token";
+
+/**
+ * Agents answer with text, `{"error":…}` or, to a transaction, `{"results":[{"error":…}]}`.
+ *
+ * @param body Undefined when it broke off.
+ * @param hasPassword The request had the name and password of the URL.
+ */
+export function refusal(place: string, { status, statusText }: Response, body: string | undefined, hasPassword: boolean): RequestError {
+  let json: { error?: unknown; code?: string; results?: { error?: unknown }[] } | null = null;
+  try {
+    json = JSON.parse(body ?? "");
+  } catch {
+    // It is text.
+  }
+  const said = json?.error ?? json?.results?.[0]?.error;
+  const isJSON = typeof said === "string";
+  const reason = (isJSON ? said : body?.trim().slice(0, longestText)) || statusText || "no reason given";
+  const hint = hasPassword && status === 400 && !isJSON ? aboutPassword : advice[status] ?? "";
+  const error = new RequestError(`${place}: ${status}, ${reason}${hint}`, status, reason);
+  known.set(error, {
+    isAgents: isJSON || (status === 503 && body !== undefined && /^($|max concurrency|too many)/.test(body)),
+    isVerdict: isJSON && json?.results !== undefined && status !== 503,
+    code: json?.code,
+  });
+  return error;
+}

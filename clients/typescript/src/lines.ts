@@ -1,0 +1,83 @@
+// JSON as agents write it, read so that no integer loses digits.
+
+import type { Cell } from "./values.ts";
+
+/** A line of a stream: one of these. */
+export interface Line {
+  columns?: string[];
+  /** After `joinRows` more such pairs may follow. */
+  row?: [id: number, cells: Cell[], ...more: (number | Cell[])[]];
+  eoq?: { change_id: number };
+  /** Of a subscription an array, of all changes an object. */
+  change?: unknown;
+  notify?: ["update" | "delete", Cell[]];
+  position?: number;
+  missing?: { id: number; tables: string[] };
+  error?: string;
+}
+
+/** Lines without the last one's end. Empty ones are signs of life. Throws when one is no JSON object. */
+export function parseLines(text: string): Line[] {
+  // One call for all of them costs far less than one for each.
+  let json = `[${text.replaceAll("\n", ",")}]`;
+  let lines: Line[];
+  try {
+    lines = JSON.parse(json);
+  } catch {
+    // Rare: some are empty.
+    json = `[${text.split("\n").filter((line) => /\S/.test(line)).join()}]`;
+    lines = JSON.parse(json);
+  }
+  for (const line of lines) {
+    if (typeof line !== "object") throw new SyntaxError("a line is no object");
+    if (hasLargeNumber(line.row ?? line)) return JSON.parse(wrapLargeIntegers(json));
+  }
+  return lines;
+}
+
+/**
+ * Makes one line of the rows of a query that follow each other, which spares `JSON.parse` two of its three objects for each. Line breaks
+ * within texts are escaped, and no other line of a query ends with two brackets.
+ */
+export function joinRows(text: string): string {
+  return text.replaceAll(']]}\n{"row":[', "],");
+}
+
+/** Like `JSON.parse`, but an integer that would lose digits becomes `{"integer":"…"}`, which no cell is otherwise. */
+export function parseLine(json: string): unknown {
+  const value = JSON.parse(json);
+  return hasLargeNumber([value]) ? JSON.parse(wrapLargeIntegers(json)) : value;
+}
+
+function hasLargeNumber(container: object): boolean {
+  const values: unknown[] = Array.isArray(container) ? container : Object.values(container);
+  for (let index = 0; index < values.length; index += 1) {
+    const value = values[index];
+    if (typeof value === "number") {
+      if (Math.abs(value) > Number.MAX_SAFE_INTEGER) return true;
+    } else if (typeof value === "object" && value !== null && hasLargeNumber(value)) return true;
+  }
+  return false;
+}
+
+/** Of valid JSON. Strings are skipped by hand: a pattern for them takes stack for each escape. */
+function wrapLargeIntegers(json: string): string {
+  const tokens = /"|-?\d[-+.eE\d]*/g;
+  let wrapped = "";
+  let copied = 0;
+  for (let match; (match = tokens.exec(json)) !== null;) {
+    const [token] = match;
+    if (token === '"') tokens.lastIndex = endOfString(json, tokens.lastIndex);
+    else if (token.length > 15 && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token))) {
+      wrapped += `${json.slice(copied, match.index)}{"integer":"${token}"}`;
+      copied = tokens.lastIndex;
+    }
+  }
+  return wrapped + json.slice(copied);
+}
+
+function endOfString(json: string, start: number): number {
+  let index = start;
+  while (json[index] !== '"') index += json[index] === "\\" ? 2 : 1;
+  return index + 1;
+}

@@ -1,0 +1,44 @@
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/**
+ * Calls `listener` when the signal aborts, unless what is returned was called before.
+ *
+ * All share one listener of the signal, because Node warns of more than ten.
+ */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+  if (signal === undefined) return nothing;
+  let all = listeners.get(signal);
+  if (all === undefined) {
+    const created = all = new Set();
+    listeners.set(signal, created);
+    signal.addEventListener("abort", () => [...created].forEach((each) => each()), { once: true });
+  }
+  all.add(listener);
+  return () => void all.delete(listener);
+}
+
+export function nothing(): void {}
+
+/** `setTimeout` in seconds. That would take more than 24 days for none at all. */
+export function after(seconds: number, action: () => void): ReturnType<typeof setTimeout> {
+  return setTimeout(action, Math.min(seconds * 1_000, 2 ** 31 - 1));
+}
+
+/** Seconds since some moment. */
+export function now(): number {
+  return performance.now() / 1_000;
+}
+
+export function pause(milliseconds: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const timer = after(milliseconds / 1_000, () => {
+      forget();
+      resolve();
+    });
+    const forget = onAbort(signal, () => {
+      clearTimeout(timer);
+      reject(signal!.reason);
+    });
+  });
+}

@@ -1,0 +1,213 @@
+// Over HTTP/1.1 a browser has six connections to a host, for all of its tabs together, and each stream takes one. So streams get only
+// some of them, and take turns where there are more: one that leaves goes on later behind its last change.
+
+import { isInBrowser } from "./failure.ts";
+import { after, now, onAbort } from "./signals.ts";
+
+/** Of six. The others are for requests, the page's own included. */
+const streamsInBrowser = 4;
+/** Seconds of a turn while others wait. */
+const turn = 0.5;
+/** The same while one waits for its first rows. */
+const shortTurn = 0.05;
+/** The same for a stream that has to begin anew afterwards. It leaves only when all places are taken by such. */
+const longTurn = 5;
+/** Milliseconds that a stream without its first rows is ahead of those that wait with it. */
+const headStart = 10_000;
+/** Milliseconds between looks while streams wait. */
+const tick = 100;
+/** Looks after which a tab that does not answer is taken for gone. */
+const mostMissed = 20;
+/** Seconds that a tab without streams goes on listening to the others. */
+const lingering = 10;
+
+export const turnIsOver: symbol = Symbol("another stream needs the connection");
+
+/** The right to a connection. */
+export interface Place {
+  /** Since when the stream has its answer's head, by `now`. */
+  since?: number;
+  /** It cannot go on where it was. */
+  isFixed: boolean;
+  /** Whether to leave now would throw away no work. */
+  mayLeave(): boolean;
+  /** For its request: aborts with the stream's signal, or with `turnIsOver` when the place is given to another. */
+  readonly signal: AbortSignal;
+  release(): void;
+}
+
+/** What tabs tell each other. */
+interface Report {
+  tab: number;
+  held: number;
+  fixed: number;
+  waiting: number;
+  /** Of those that wait: whether one has no rows yet, and the rank of the first. */
+  isUrgent: boolean;
+  rank: number;
+}
+
+const hosts = new Map<string, Turns>();
+
+/** Waits for a place among the streams to this host, of all clients and tabs. Undefined where there is no bound. */
+export function takePlace(url: URL, bound: number | undefined, isUrgent: boolean, signal: AbortSignal): Promise<Place> | undefined {
+  const places = bound ?? (isInBrowser && !isMultiplexed(url) ? streamsInBrowser : Infinity);
+  if (places === Infinity) return;
+  signal.throwIfAborted();
+  const name = `patina streams 1 ${url.origin} ${places}`;
+  const turns = hosts.get(name) ?? new Turns(name, places);
+  hosts.set(name, turns);
+  return turns.take(isUrgent, signal);
+}
+
+/** Browsers speak HTTP/2 over TLS alone, where an agent offers it. Which protocol it is they tell only of the page's own origin. */
+function isMultiplexed(url: URL): boolean {
+  if (url.protocol !== "https:") return false;
+  const [page] = performance.getEntriesByType("navigation") as { nextHopProtocol?: string }[];
+  return url.origin !== location.origin || !page?.nextHopProtocol?.startsWith("http/1");
+}
+
+/**
+ * The places of one host, while this tab has or wants one.
+ *
+ * Tabs agree by reports, because pages without HTTPS have no locks. When two take the last place at once, one stream leaves after its turn.
+ * Each report makes a tab look at its streams: timers of hidden tabs are slow, their messages are not.
+ */
+class Turns {
+  readonly #tab = Math.random();
+  readonly #held = new Map<Place, AbortController>();
+  readonly #waiting: { rank: number; isUrgent: boolean; admit(): void }[] = [];
+  readonly #others = new Map<number, Report & { missed: number }>();
+  readonly #channel?: BroadcastChannel;
+  readonly #listening = new AbortController();
+  #timer?: ReturnType<typeof setInterval>;
+  #closing?: ReturnType<typeof after>;
+  #told = "";
+  /** A frozen tab would keep its connections, and answer nobody. */
+  #isFrozen = false;
+
+  constructor(readonly name: string, readonly places: number) {
+    if (!isInBrowser) return;
+    this.#channel = new BroadcastChannel(name);
+    this.#channel.onmessage = ({ data }: MessageEvent<Report & { asks: boolean }>) => {
+      if (data.held + data.waiting > 0) this.#others.set(data.tab, { ...data, missed: 0 });
+      else this.#others.delete(data.tab);
+      this.#settle(data.asks ? "answer" : undefined);
+    };
+    for (const event of ["freeze", "pagehide", "resume", "pageshow"]) {
+      addEventListener(event, () => {
+        this.#isFrozen = event === "freeze" || event === "pagehide";
+        this.#settle("ask");
+      }, { capture: true, signal: this.#listening.signal });
+    }
+  }
+
+  take(isUrgent: boolean, signal: AbortSignal): Promise<Place> {
+    return new Promise((resolve, reject) => {
+      const waiter = {
+        rank: Date.now() - (isUrgent ? headStart : 0),
+        isUrgent,
+        admit: () => {
+          forget();
+          resolve(this.#give(signal));
+        },
+      };
+      const forget = onAbort(signal, () => {
+        this.#waiting.splice(this.#waiting.indexOf(waiter), 1);
+        this.#settle();
+        reject(signal.reason);
+      });
+      this.#waiting.splice(this.#waiting.findLastIndex((each) => each.rank <= waiter.rank) + 1, 0, waiter);
+      this.#settle(this.#told === "" ? "ask" : undefined);
+    });
+  }
+
+  #report(): Report {
+    const waiting = this.#isFrozen ? [] : this.#waiting;
+    return {
+      tab: this.#tab,
+      held: this.#held.size,
+      fixed: [...this.#held.keys()].filter((place) => place.isFixed).length,
+      waiting: waiting.length,
+      isUrgent: waiting[0]?.isUrgent ?? false,
+      rank: waiting[0]?.rank ?? 0,
+    };
+  }
+
+  #total(member: "held" | "fixed" | "waiting"): number {
+    return [this.#report(), ...this.#others.values()].reduce((sum, report) => sum + report[member], 0);
+  }
+
+  #settle(message?: "ask" | "answer"): void {
+    this.#dismiss();
+    this.#admit();
+    const report = this.#report();
+    const told = JSON.stringify(report);
+    if (message || told !== this.#told) this.#channel?.postMessage({ ...report, asks: message === "ask" });
+    this.#told = told;
+
+    const isIdle = this.#held.size + this.#waiting.length === 0;
+    if (isIdle || (this.#total("waiting") === 0 && this.#total("held") <= this.places)) {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    } else this.#timer ??= setInterval(() => this.#look(), tick);
+    if (!isIdle) {
+      clearTimeout(this.#closing);
+      this.#closing = undefined;
+    } else if (this.#channel === undefined) this.#close();
+    // A tab's only stream comes back at once after its turn, and has to know then who else waits.
+    else this.#closing ??= after(lingering, () => this.#close());
+  }
+
+  #close(): void {
+    this.#channel?.close();
+    this.#listening.abort();
+    hosts.delete(this.name);
+  }
+
+  #look(): void {
+    for (const [tab, other] of this.#others) if ((other.missed += 1) > mostMissed) this.#others.delete(tab);
+    this.#settle("ask");
+  }
+
+  /** Those whose turn is over leave, as many as there are places missing. */
+  #dismiss(): void {
+    let missing = this.#isFrozen ? Infinity : this.#total("held") + this.#total("waiting") - this.places;
+    const isUrgent = [this.#report(), ...this.#others.values()].some((report) => report.isUrgent);
+    for (const [place, controller] of [...this.#held]) {
+      if (missing <= 0) return;
+      const seconds = !place.isFixed ? (isUrgent ? shortTurn : turn) : this.#total("fixed") >= this.places ? longTurn : Infinity;
+      const isOver = this.#isFrozen || (place.since !== undefined && now() - place.since >= seconds);
+      if (!isOver || !place.mayLeave()) continue;
+      this.#held.delete(place);
+      controller.abort(turnIsOver);
+      missing -= 1;
+    }
+  }
+
+  #admit(): void {
+    while (!this.#isFrozen && this.#waiting.length > 0 && this.#total("held") < this.places) {
+      const [{ rank, admit }] = this.#waiting;
+      const isAhead = (other: Report) => other.waiting > 0 && (other.rank < rank || (other.rank === rank && other.tab < this.#tab));
+      if ([...this.#others.values()].some(isAhead)) return;
+      this.#waiting.shift();
+      admit();
+    }
+  }
+
+  #give(signal: AbortSignal): Place {
+    const controller = new AbortController();
+    const forget = onAbort(signal, () => controller.abort(signal.reason));
+    const place: Place = {
+      isFixed: false,
+      mayLeave: () => true,
+      signal: controller.signal,
+      release: () => {
+        forget();
+        if (this.#held.delete(place)) this.#settle();
+      },
+    };
+    this.#held.set(place, controller);
+    return place;
+  }
+}

@@ -4,7 +4,8 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 if ! command -v "${DENO:-deno}" >/dev/null; then
-    echo 'build.sh needs deno: get it from deno.com, or with `pip install deno`. `make packages` writes an archive that npm installs as it is.' >&2
+    echo 'build.sh needs deno: get it from deno.com, or with `pip install deno`.' \
+        '`make packages` writes an archive that npm installs as it is.' >&2
     exit 1
 fi
 

@@ -36,7 +36,8 @@ step() {
 step "$DENO" fmt --check
 step "$DENO" lint
 # Builds dist/, and of that the archive as `make packages` does.
-step env PYTHONPATH="$root/scripts/packages" python3 -c 'import clients, pathlib, sys; clients.make_npm_archive(0, pathlib.Path(sys.argv[1]))' "$work"
+step env PYTHONPATH="$root/scripts/packages" \
+    python3 -c 'import clients, pathlib, sys; clients.make_npm_archive(0, pathlib.Path(sys.argv[1]))' "$work"
 step "$DENO" check
 ARCHIVE=$(echo "$work"/*.tgz)
 # The tests wait more than they work.

@@ -18,8 +18,8 @@ export interface ExecuteOptions extends RequestOptions {
   /** How long each statement may take. Without a limit if left out, as long as the agent says that it is there. */
   timeoutSeconds?: number;
   /**
-   * Another one for each transaction: under the same key it runs once, also when the program does the same again later. Since an agent knows
-   * only the keys that it was sent, such a transaction goes to the first agent of a list and to no other.
+   * Another one for each transaction: under the same key it runs once, also when the program does the same again later. An agent knows
+   * only the keys that it was sent, so such a transaction goes to the first agent of a list and to no other.
    */
   key?: string;
   /** How many other nodes, of all or of this region, shall have it on their disks first. `durable` says who has it. */

@@ -136,7 +136,8 @@ Deno.test("Chromium", async (test) => {
       const { useLive, useQuery } = await import("/dist/react.js");
       const { createElement: element, StrictMode } = React;
       window.seen = [];
-      const say = ({ rows, loading, error, broken }) => loading ? "loading" : error?.message ?? rows.map((row) => row.id) + (broken ? "?" : "");
+      const say = ({ rows, loading, error, broken }) =>
+        loading ? "loading" : error?.message ?? rows.map((row) => row.id) + (broken ? "?" : "");
       function Live({ sql, least }) {
         const text = say(useLive(client, sql, [least]));
         if (seen.at(-1) !== least + ":" + text) seen.push(least + ":" + text);

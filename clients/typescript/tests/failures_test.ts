@@ -80,7 +80,7 @@ Deno.test("what is known of a write", async (test) => {
           isResult = true;
           return void result.rows;
         }).catch((error) => error).finally(play.after);
-        equal([name, error?.constructor.name ?? "result"], [name, reported], error && `${name}: ${error.constructor.name}, ${error}`);
+        equal([name, error?.constructor.name ?? "result"], [name, reported], `${name} is no ${reported}: ${error ?? "a result"}`);
         equal([name, sent > 1, isResult], [name, isSentAgain, write === "committed"]);
         if (write === "unknown") {
           const { key, url } = error as OutcomeUnknownError;

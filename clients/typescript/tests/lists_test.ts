@@ -18,7 +18,7 @@ Deno.test("a list of agents", async (test) => {
     first.freeze();
     try {
       const [done, row] = await soon(
-        Promise.all([both({ graceSeconds: 1 }).execute(count("hanging")), both({ graceSeconds: 1 }).query("SELECT 1").arrays().one()]),
+        Promise.all([both({ graceSeconds: 3 }).execute(count("hanging")), both({ graceSeconds: 3 }).query("SELECT 1").arrays().one()]),
         "the second agent",
       );
       equal([done.actor, row], [two, [1]]);

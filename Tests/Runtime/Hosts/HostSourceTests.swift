@@ -3,6 +3,7 @@
 
 import PatinaAccess
 import PatinaProtocol
+import PatinaStore
 import Testing
 
 @testable import PatinaRuntime
@@ -40,6 +41,24 @@ import Testing
             try await eventually("the first has heard of that") {
                 await origins(withLags: true) == [.region("ams"), .host(nodes[1].actor)]
             }
+        }
+    }
+
+    @Test("hosts: a node whose store does not get to what arrives tells the others that it is behind, and then that it is not")
+    func behind() async throws {
+        let directory = try TemporaryDirectory()
+        try await withCluster(of: 2, in: directory, binding: LoopbackNetwork().binding, adjust: adjust) { nodes in
+            func other() async -> HostReport.Condition? { await nodes[0].hosts(withLags: false).first { !$0.isSelf }?.condition }
+            let stop = nodes[1].transact([.endlessWrite], timeout: nil) { _ in }
+            defer { stop() }
+            var row: Int64 = 0
+            try await eventually("the first has heard that the second is behind", pause: .milliseconds(100)) {
+                row += 1
+                try await nodes[0].write([row])
+                return await other()?.behind ?? .zero >= Arrears.least
+            }
+            stop()
+            try await eventually("and that this is over") { await other()?.behind == .zero }
         }
     }
 

@@ -128,8 +128,9 @@ final class APIHandler: WebHandler {
             if let refusal = refusal(of: bearer, at: route) { return refusal }
             call.bearer = bearer
             // A transaction that has begun is answered: its client has to know whether it was committed.
-            let (lease, name) = (route.nature == .writes ? TokenLease() : bearer.lease, bearer.rights.name)
-            call.exchange = call.exchange.relayed(revokedBy: lease.watch) { $0.naming(name) }
+            let never: TokenBearer.Watch = { _ in {} }
+            let (watch, name) = (route.nature == .writes ? never : bearer.watch, bearer.rights.name)
+            call.exchange = call.exchange.relayed(revokedBy: watch) { $0.naming(name) }
             return nil
         }
     }

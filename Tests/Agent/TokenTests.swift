@@ -151,7 +151,7 @@ import Testing
     func narrowing(rights: String, ends: Bool) async throws {
         try await withKeeper(Self.web + "read = ['a', 'b']\nadminister = true") { keeper, write in
             let hasEnded = ScriptedBackend.Box(Mutex(false))
-            _ = try #require(keeper.bearer(of: Self.token)).lease.watch { hasEnded.mutex.withLock { $0 = true } }
+            _ = try #require(keeper.bearer(of: Self.token)).watch { hasEnded.mutex.withLock { $0 = true } }
             try write(Self.web + rights)
             _ = try keeper.reload()
             #expect(hasEnded.mutex.withLock { $0 } == ends)

@@ -27,7 +27,7 @@ private struct FakeTokens: TokenSource {
         case "none": break
         default: return nil
         }
-        return TokenBearer(rights, lease: lease)
+        return TokenBearer(rights) { [lease] in lease.watch($0) }
     }
 }
 

@@ -1,11 +1,13 @@
 import PatinaAccess
 import PatinaStore
+import PatinaWeb
 import Synchronization
 
 /// The named tokens of a running agent. Where there is a keeper a token is demanded, whatever becomes of its file.
 final class TokenKeeper: TokenSource {
     private final class Entry: Sendable {
         let token: NamedToken
+        let lease: TokenLease
         let bearer: TokenBearer
         /// What the verifier has said to the one token that fits its salt; nil: that was not shown yet.
         let verdict: Mutex<Bool?>
@@ -13,9 +15,10 @@ final class TokenKeeper: TokenSource {
         /// - Parameter former: of the same name. What was begun with it goes on, unless it could not be begun now.
         init(_ token: NamedToken, after former: Entry?) {
             let same = former?.token.verifier == token.verifier ? former : nil
-            let lease = same.flatMap { token.rights.covers($0.token.rights) ? $0.bearer.lease : nil }
+            let lease = same.flatMap { token.rights.covers($0.token.rights) ? $0.lease : nil } ?? TokenLease()
             self.token = token
-            bearer = TokenBearer(token.rights, lease: lease ?? TokenLease())
+            self.lease = lease
+            bearer = TokenBearer(token.rights) { lease.watch($0) }
             verdict = Mutex(same?.verdict.withLock { $0 })
         }
     }
@@ -91,7 +94,7 @@ final class TokenKeeper: TokenSource {
         let old = entries.withLock { $0 }
         let new = Dictionary(uniqueKeysWithValues: tokens.map { ($0.name, Entry($0, after: old[$0.name])) })
         entries.withLock { $0 = new }
-        for (name, entry) in old where new[name]?.bearer.lease !== entry.bearer.lease { entry.bearer.lease.end() }
+        for (name, entry) in old where new[name]?.lease !== entry.lease { entry.lease.end() }
         let parts: [(String, [String])] = [
             ("new", new.keys.filter { old[$0] == nil }), ("revoked", old.keys.filter { new[$0] == nil }),
             ("changed", tokens.filter { token in old[token.name].map { $0.token != token } ?? false }.map(\.name)),

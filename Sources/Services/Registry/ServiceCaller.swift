@@ -19,8 +19,8 @@ package struct ServiceCaller: Sendable {
         return "the token \(bearer.rights.name) lacks the right \(isWriting ? "write" : "read") for \(lacking.joined(separator: ", "))"
     }
 
-    /// As `TokenLease.watch`.
-    package func watch(_ body: @escaping @Sendable () -> Void) -> @Sendable () -> Void { bearer.lease.watch(body) }
+    /// As `TokenBearer.watch`.
+    package func watch(_ body: @escaping @Sendable () -> Void) -> @Sendable () -> Void { bearer.watch(body) }
 
     /// What the registry writes for `body` stands in the log of writes by the token's name.
     ///

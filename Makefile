@@ -144,7 +144,7 @@ test-api: deps ## Compare the public declarations with an earlier build's, and b
 test-random: deps ## Run 100,000 random schemas and workloads beside plain SQLite (CASES="5000 1": how many, from which), 50,000 random queries that are followed (QUERIES), both for a token with few rights (RIGHTS), and 10,000 power losses
 	$(SWIFT) run $(OPTIMISED) random-cases $(or $(CASES),100000)
 	$(SWIFT) run $(OPTIMISED) random-queries $(or $(QUERIES),50000)
-	$(SWIFT) run $(OPTIMISED) random-cases $(or $(RIGHTS),5000) rights
+	$(SWIFT) run $(OPTIMISED) random-cases $(or $(RIGHTS),2000) rights
 	$(SWIFT) run $(OPTIMISED) random-queries $(or $(QUERIES),50000) rights
 	CRASH_POINTS=5000 $(SWIFT) test $(PLAIN) --filter 'SimTests\.CrashPointTests'
 

@@ -41,9 +41,10 @@ public final class Subscriptions {
     let snapshots = ResultSnapshot.Account()
     /// In the order in which they began.
     var all: [Subscription] = []
-    private var byIdentity: [String: Subscription] = [:]
+    /// By bytes, as `plans`: texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
+    private var byIdentity: [[UInt8]: Subscription] = [:]
     private var byID: [SubscriptionID: Subscription] = [:]
-    var plans: [String: QueryPlan] = [:]
+    var plans: [[UInt8]: QueryPlan] = [:]
     /// Those in use, in the order in which they were made.
     var orderedPlans: [QueryPlan] = []
     /// Clients of queries that have not run yet.
@@ -187,7 +188,7 @@ public final class Subscriptions {
             throw error.isFatal ? .storage(error.description) : .query(error.description)
         }
         let identity = Self.identity(of: query)
-        if let known = byIdentity[identity] { return known }
+        if let known = byIdentity[Array(identity.utf8)] { return known }
         if isResuming { throw .nothingToResume }
         guard all.count < limits.queries else {
             throw .unavailable("\(limits.queries) different queries are followed already: try again later")
@@ -224,16 +225,16 @@ public final class Subscriptions {
     }
 
     func plan(for query: EvaluationConnection.Query) throws(StoreError) -> QueryPlan {
-        if let known = plans[query.text] { return known }
+        if let known = plans[Array(query.text.utf8)] { return known }
         let plan = try evaluator.plan(query)
-        plans[query.text] = plan
+        plans[Array(query.text.utf8)] = plan
         orderedPlans.append(plan)
         return plan
     }
 
     private func add(_ subscription: Subscription) {
         all.append(subscription)
-        byIdentity[subscription.identity] = subscription
+        byIdentity[Array(subscription.identity.utf8)] = subscription
         byID[subscription.id] = subscription
         subscription.plan.add(subscription)
         subscription.touched = .everything
@@ -249,7 +250,7 @@ public final class Subscriptions {
         subscription.isRemoved = true
         count(subscription)
         all.removeAll { $0 === subscription }
-        byIdentity[subscription.identity] = nil
+        byIdentity[Array(subscription.identity.utf8)] = nil
         byID[subscription.id] = nil
         subscription.plan.remove(subscription)
         forgetIfUnused(subscription.plan)
@@ -258,7 +259,7 @@ public final class Subscriptions {
 
     private func forgetIfUnused(_ plan: QueryPlan) {
         guard plan.subscriptions.isEmpty else { return }
-        plans[plan.text] = nil
+        plans[Array(plan.text.utf8)] = nil
         orderedPlans.removeAll { $0 === plan }
     }
 

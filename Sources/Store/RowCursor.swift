@@ -35,7 +35,7 @@ public final class RowCursor {
     /// The present row.
     private let cells: UnsafeMutableBufferPointer<Cell>
     /// What the query of a token needs for as long as it runs.
-    var held: AnyObject?
+    @exclusivity(unchecked) var held: AnyObject?
 
     init(_ statement: PreparedStatement, _ query: Statement, _ connection: Connection) {
         self.statement = statement

@@ -65,6 +65,26 @@ struct FollowingRightsTests {
         #expect(free.events.count == 1)
     }
 
+    @Test(
+        "following with rights: what is a comment or a text for SQLite does not become a part of a plan, whoever asks",
+        arguments: [
+            "SELECT ?1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
+            "SELECT $a('), ' FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY ' FROM mine",
+        ])
+    func smuggled(query: String) {
+        for client in [follow(query), node.follow(query)] { #expect(client.refusal?.description.hasPrefix("a parameter has") == true) }
+        #expect(follow("SELECT id FROM mine WHERE v IN (?1, :1st, $a, ?)").id != nil)
+    }
+
+    @Test("following with rights: queries that only Swift calls equal are not shared")
+    func spellings() throws {
+        try node.write("INSERT INTO mine VALUES (1, 1)")
+        let clients = ["\u{E9}", "e\u{301}"].map { follow("SELECT id FROM mine WHERE length('\($0)') = v") }
+        try node.write("UPDATE mine SET v = 2")
+        node.turn()
+        #expect(clients.map { $0.events.map(\.kind) } == [[.delete], [.insert]])
+    }
+
     @Test("following with rights: keys of a table")
     func keys() {
         for table in ["mine", "secret", "absent", "__patina_members"] {

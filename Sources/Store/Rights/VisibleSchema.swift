@@ -87,9 +87,10 @@ final class VisibleSchema {
         let functions = QueryAuthorizer.tableFunctions.union(AllowedSQL.modules)
         hiddenFunctions = all.filter { ["table", "view"].contains($0.type) && !authorizer.has($0.name) }.map { folded($0.name) }
             .filter(functions.contains)
-        let tables = all.filter { $0.type == "trigger" && purpose == .transaction && authorizer.has($0.table) }
+        // Before the views are there: nobody writes through those.
+        let ofTables = all.filter { $0.type == "trigger" && purpose == .transaction && authorizer.has($0.table) }
         try copyViews(all.filter { $0.type == "view" && authorizer.mayRead($0.name) })
-        for trigger in tables {
+        for trigger in ofTables {
             if try !make(trigger.sql) { authorizer.forbidWriting(trigger.table) }
             triggers += folded(trigger.sql).utf8
         }
@@ -186,6 +187,7 @@ final class VisibleSchema {
         case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
         default: throw authorizer.refusalOfKind
         }
+        if purpose != .query { try prepared.demandPlainParameters(sql) }
         if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
         let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)
         guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }

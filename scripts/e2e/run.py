@@ -58,6 +58,7 @@ import registrars  # noqa: E402
 import released  # noqa: E402
 import reports  # noqa: E402
 import resolvers  # noqa: E402
+import rights  # noqa: E402
 import rollouts  # noqa: E402
 import schemas  # noqa: E402
 import security  # noqa: E402
@@ -79,6 +80,7 @@ MODULES = [
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     metrics,
     tokens,
+    rights,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
     library_forms,

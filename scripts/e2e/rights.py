@@ -1,0 +1,52 @@
+"""What a token learns through a real agent: the same, whether other tables are there or not."""
+
+import json
+import re
+
+from harness import Workspace, check, check_equal
+from tokens import Host, body_of, first_status
+
+STATEMENTS = [
+    "SELECT wrong FROM salaries", "SELECT count(*) FROM mine NATURAL JOIN salaries", "SELECT * FROM salarie", "SELECT 1 AS salaries",
+    "INSERT INTO mine SELECT * FROM salaries", "DROP TABLE IF EXISTS salaries", "SELECT * FROM crsql_changes",
+    "SELECT * FROM sqlite_schema", "PRAGMA table_list", "PRAGMA table_info(salaries)", "SELECT changes(), last_insert_rowid()",
+    "EXPLAIN QUERY PLAN SELECT * FROM salaries", "SELECT * FROM __patina_writes"]
+
+
+def start(workspace: Workspace, name: str, tables: list[str]) -> Host:
+    host = Host(workspace, name, api='authorization = { bearer-token = "everything" }', db='write_log = "1h"')
+    schema = host.agent.directory / "schema.sql"
+    schema.write_text("".join(f"CREATE TABLE {table} (id INTEGER PRIMARY KEY, v);\n" for table in tables))
+    host.create("app", "--read", "mine", "--write", "mine", "--follow", "mine")
+    host.agent.start()
+    check_equal(host.status("everything", "POST /v1/transactions", [f"INSERT INTO {table} VALUES (1, 7)" for table in tables]), 200, "rows")
+    return host
+
+
+def test_same_answers(workspace: Workspace) -> None:
+    """Queries, transactions and streams at a node with a forbidden table and at one without; the feed; the log of writes."""
+    hosts = [start(workspace, "with", ["mine", "salaries"]), start(workspace, "without", ["mine"])]
+    requests: list[tuple[str, object]] = [("POST /v1/updates/salaries", None), ("GET /v1/changes?tables=salaries", None)]
+    for sql in STATEMENTS:
+        requests += [("POST /v1/queries", sql), ("POST /v1/transactions", [sql]), ("POST /v1/subscriptions", sql)]
+    for request, body in requests:
+        answers = [host.curl("app").ask(request, body) for host in hosts]
+        first, second = ((answer[0], re.sub(r'"time":[^,}]*|"actor_id":"[^"]*"', "", body_of(answer))) for answer in answers)
+        check_equal(first, second, f"{request} {body}")
+        if "SELECT wrong" in str(body):
+            check_equal(first[0], 403, f"the status of {request} {body}")
+
+    host = hosts[0]
+    feed = host.curl("app").follow("GET /v1/changes")
+    check_equal(first_status(feed), 200, "the feed")
+    for name, sql in (("everything", "UPDATE salaries SET v = 8"), ("app", "UPDATE mine SET v = 9")):
+        check_equal(host.curl(name).ask("POST /v1/transactions", [sql], ["idempotency-key: same"])[0], 200, sql)
+    for line in iter(feed.next, None):
+        check("salaries" not in line, f"the feed tells {line}")
+        if '"mine"' in line:
+            break
+    else:
+        check(False, "the feed has ended without the token's change")
+    logged = body_of(host.curl("everything").ask("POST /v1/queries", "SELECT token, table_name FROM __patina_writes WHERE updated"))
+    rows = [line["row"][1] for line in map(json.loads, logged.splitlines()) if "row" in line]
+    check_equal(rows, [["(everything)", "salaries"], ["app", "mine"]], "the log of writes")

@@ -120,6 +120,7 @@ import Testing
         arguments: [
             ("", "", true), ("", "tables = false", false), ("authorization.bearer = 's'", "", false),
             ("authorization.bearer = 's'", "token = 't'", true), ("authorization.bearer = 's'", "tables = true", true),
+            ("tokens_file = 't.toml'", "", false),
         ])
     func tables(api: String, metrics: String, isTold: Bool) throws {
         #expect(try parse("\(api)\n[telemetry.prometheus]\naddr = '0.0.0.0:9090'\n\(metrics)").metricsTellTables == isTold)

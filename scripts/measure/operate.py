@@ -2,6 +2,7 @@
 """What being watched costs an agent: throughput with and without scrapes and the cluster's page, and idleness with all doors open."""
 
 import contextlib
+import ctypes
 import shutil
 import statistics
 import threading
@@ -9,11 +10,18 @@ import time
 from collections.abc import Iterator
 
 from beside_nginx import INSERTS, QUERIES, wrk
-from common import Agent, Workspace, arguments, cpu_seconds, machine, print_fragment
+from common import Agent, Workspace, arguments, machine, print_fragment
 from harness import Client, check_equal, free_ports
 
 CONNECTIONS = 32
 ROWS = 100_000
+
+
+def cpu_seconds(pid: int) -> float:
+    """Processor time that a process has used so far, by its clock: /proc counts hundredths, of which an idle agent has few."""
+    clock = ctypes.c_int()
+    check_equal(ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)), 0, "asking for the clock of a process")
+    return time.clock_gettime(clock.value)
 
 
 class Watchable(Agent):
@@ -84,7 +92,23 @@ def throughput(workspace: Workspace, rounds: int, seconds: int, pause: float) ->
         f"Watched, it is scraped and asked for `GET /v1/cluster` every {pause:g} s. The middle half of the rounds shows how much of a "
         f"difference is chance. {machine()}.",
         ["requests", "a second, alone", "watched", "difference", "middle half", "CPU for each, alone", "watched"], rows)
+    one_look(agent)
     agent.terminate()
+
+
+def one_look(agent: Watchable) -> None:
+    rows = []
+    for port, path in ((agent.metrics_port, "/metrics"), (agent.api_port, "/v1/cluster")):
+        costs = []
+        with contextlib.closing(Client(port)) as client:
+            for _ in range(5):
+                # So that no answer is shared with the one before.
+                time.sleep(1.1)
+                used = cpu_seconds(agent.process.pid)
+                size = len(client.request("GET", path).body)
+                costs.append(cpu_seconds(agent.process.pid) - used)
+        rows.append([f"`GET {path}`", f"{statistics.median(costs) * 1000:.2f} ms", f"{size:,}"])
+    print_fragment("One look", "The same agent afterwards; the median of five.", ["request", "CPU", "bytes"], rows)
 
 
 def idleness(workspace: Workspace, seconds: int) -> None:
@@ -114,7 +138,7 @@ def idleness(workspace: Workspace, seconds: int) -> None:
 def main() -> None:
     parsed = arguments(
         __doc__, rounds=(10, "how often each side is measured, at least 2"), seconds=(2, "seconds of each measurement of throughput"),
-        pause=(1.0, "seconds between two scrapes, and two views, meanwhile"), idle=(60, "seconds of idleness"))
+        pause=(1.0, "seconds between two scrapes, and two views, meanwhile"), idle=(45, "seconds of idleness"))
     if not shutil.which("wrk"):
         raise SystemExit("missing: wrk. On Debian: apt-get install wrk")
     if parsed.rounds < 2:

@@ -175,9 +175,6 @@ final class CertificateKeeper: Sendable {
             + nameless.map { Symptom(.certificate, Self.advice($0)) }
     }
 
-    /// When each ends, in seconds since 1970.
-    var ends: [(key: String, end: time_t)] { ending(at: .max / 2).map { ($0.0.key, $0.end) } }
-
     /// Certificates between nodes that do not say that they are a member's: those of earlier releases and of other tools.
     private var nameless: [Certificate] {
         // Where the program stands in for Corrosion it makes such certificates itself, and they work.

@@ -13,7 +13,7 @@ struct MetricsConfiguration: Hashable, Sendable {
 extension AgentConfiguration {
     /// What the HTTP API tells only to some is not told to everybody by another door, unless the configuration says so.
     var metricsTellTables: Bool {
-        let isGuarded = api.bearerToken != nil || given[["api", "tokens_file"]] != nil || api.tls?.verifiesClients == true
+        let isGuarded = api.bearerToken != nil || api.tokensFile != nil || api.tls?.verifiesClients == true
         return metrics.tellsTables ?? (metrics.token != nil || !isGuarded)
     }
 }

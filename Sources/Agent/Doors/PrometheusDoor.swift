@@ -13,7 +13,7 @@ struct PrometheusDoor: Door {
     static func open(_ house: House) async throws(AgentError) -> PrometheusDoor? {
         let (configuration, logger) = (house.configuration, house.log.logger(label: "patina.metrics"))
         guard let address = configuration.metrics.address else { return nil }
-        let collector = ScrapeCollector(house.node, configuration) { [certificates = house.certificates] in certificates.ends }
+        let collector = ScrapeCollector(house.node, configuration) { [certificates = house.certificates] in certificates.inUse }
         let handler = ScrapeHandler(token: configuration.metrics.token) { await collector.facts().map { PrometheusMetric.text($0) } }
         var limits = WebLimits()
         (limits.headBytes, limits.streams) = (ScrapeHandler.Limits.headBytes, ScrapeHandler.Limits.streams)

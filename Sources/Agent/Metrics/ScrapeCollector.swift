@@ -8,14 +8,13 @@ import Synchronization
 final class ScrapeCollector: Sendable {
     private let node: any AgentBackend
     private let tellsTables: Bool
-    private let certificates: @Sendable () -> [(key: String, end: time_t)]
+    private let certificates: @Sendable () -> [ClusterOverview.Certificate]
     private let memoryLimits: [(budget: String, bytes: Int)]
     private let labels = Mutex(ScrapeLabels())
 
-    /// - Parameter certificates: when each ends, in seconds since 1970, by the key that names its file.
     init(
         _ node: any AgentBackend, _ configuration: AgentConfiguration,
-        certificates: @escaping @Sendable () -> [(key: String, end: time_t)]
+        certificates: @escaping @Sendable () -> [ClusterOverview.Certificate]
     ) {
         self.node = node
         self.certificates = certificates
@@ -49,7 +48,7 @@ final class ScrapeCollector: Sendable {
             facts.lags = labels.withLock { $0.bounded(own.lags) }
         }
         let now = time(nil)
-        facts.certificates = certificates().map { (Self.use(of: $0.key), $0.end - now) }
+        facts.certificates = certificates().map { (Self.use(of: $0.key), Int($0.end) - now) }
         return facts
     }
 

@@ -41,7 +41,8 @@ import Testing
         let packages = ["Package.swift", "Benchmarks/Package.swift"].compactMap(Tree.file)
         let sources = FileShapeTests.swift + packages + Tree.files(below: "Benchmarks/Sources", suffix: ".swift")
         let scripts = Tree.files(below: "scripts", suffix: ".py")
-        #expect(Self.everyDocument.flatMap { SourceNames.check($0, sources: sources + scripts) } == [])
+        let clients = Tree.files(below: "clients/python/src", suffix: ".py") + Tree.files(below: "clients/typescript/src", suffix: ".ts")
+        #expect(Self.everyDocument.flatMap { SourceNames.check($0, sources: sources + scripts + clients) } == [])
     }
 
     @Test("repository: the manual of the Swift client begins with a program that is built")

@@ -106,12 +106,13 @@ budget: deps ## Compare what rows, events and requests cost with Tests/Budget/fi
 test-clients: deps release ## Check the client libraries, with agents that their tests start
 	@$(TEST_CLIENTS)
 
-.PHONY: test-sqlalchemy bench-python
+.PHONY: test-sqlalchemy bench-clients
 test-sqlalchemy: deps release ## Run SQLAlchemy's suite for dialects against an agent
 	@PATINA="$(abspath $(RELEASE))" clients/python/suite/run.sh $(OPTIONS)
 
-bench-python: deps release ## Set the client for Python beside bare HTTP clients
-	@PATINA="$(abspath $(RELEASE))" clients/python/bench.sh $(OPTIONS)
+bench-clients: deps release ## Set each client library beside a bare HTTP client of its language
+	@$(SWIFT) build $(OPTIMISED) --product client-benchmark >&2
+	@for bench in clients/*/bench.sh .build/release/client-benchmark; do PATINA="$(abspath $(RELEASE))" "$$bench"; done
 
 measure: deps release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)

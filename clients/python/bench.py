@@ -1,4 +1,4 @@
-"""What the client costs beside bare HTTP clients that decode the same lines with `json`: `make bench-python`.
+"""What the client costs beside bare HTTP clients that decode the same lines with `json`: `make bench-clients`.
 
 All take turns against one agent, and of each the best round counts. The goals: a point query within 1.5 times, and a million rows within
 1.2 times of a bare client's time.

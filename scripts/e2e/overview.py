@@ -38,10 +38,11 @@ def host(workspace: Workspace, name: str, region: str, others: list[Agent], api:
 
 def three(workspace: Workspace, api: str = "cluster_page = true", authority: Authority | None = None) -> list[Agent]:
     """Only the first has a table that refuses what the others write."""
-    strict = SCHEMA + "CREATE TABLE loads (id INTEGER NOT NULL PRIMARY KEY, share INTEGER CHECK (share <= 100));"
+    strict = SCHEMA + "CREATE TABLE loads (id INTEGER NOT NULL PRIMARY KEY, share INTEGER NOT NULL DEFAULT 0);"
+    lax = SCHEMA + "CREATE TABLE loads (id INTEGER NOT NULL PRIMARY KEY, share INTEGER DEFAULT 0);"
     agents = [host(workspace, "ash", "ams", [], api, authority, strict)]
     for name, region in (("birch", "ams"), ("cedar", "syd")):
-        agents.append(host(workspace, name, region, agents, authority=authority, schema=strict.replace(" CHECK (share <= 100)", "")))
+        agents.append(host(workspace, name, region, agents, authority=authority, schema=lax))
     workspace.wait_for_members(agents, PATIENCE)
     return agents
 
@@ -176,8 +177,8 @@ def test_page(workspace: Workspace) -> None:
             page.value("""window.held = document.querySelector('#table-list tbody button'); held.focus();
                 getSelection().selectAllChildren(document.querySelector('#viewpoint'))""")
             selected = page.value("getSelection().toString()")
-            birch.client().execute("INSERT INTO loads VALUES (7, 250)")
-            sees(page, "#row-list", "loads")
+            birch.client().execute("INSERT INTO loads VALUES (7, NULL)")
+            sees(page, "#row-list", r"loads\.share")
             cedar.kill()
             sees(page, "#attention", r"Down\s+cedar.*last heard")
             sees(page, "#regions tr.absent", r"cedar\s+down")
@@ -194,18 +195,25 @@ def test_page(workspace: Workspace) -> None:
 
 
 def test_page_with_token(workspace: Workspace) -> None:
-    """The page asks for the token, refuses a wrong one, keeps the right one in its tab, and forgets it when told to."""
-    agent = host(workspace, "ash", "ams", [], 'cluster_page = true\nauthorization = { bearer-token = "open-sesame" }')
+    """The page asks for the token, refuses a wrong and a weak one, keeps the right one in its tab, and forgets it when told to."""
+    (workspace.directory / "tokens.toml").touch(0o600)
+    agent = host(workspace, "ash", "ams", [], f'cluster_page = true\ntokens_file = "{workspace.directory}/tokens.toml"')
+    weak = agent.cli("token", "create", "web", "--read", "rows").stdout.strip()
+    strong = agent.cli("token", "create", "ops", "--read", "rows", "--administer").stdout.strip()
     with opened(workspace, f"http://127.0.0.1:{agent.api_port}/cluster") as page:
         sees(page, "#login", "wants a token")
         enter(page, "#token", "wrong")
         press(page, "Enter", 13)
         sees(page, "#refusal", "does not know this token")
         look(workspace, page, "token")
-        enter(page, "#token", "open-sesame")
+        enter(page, "#token", weak)
+        press(page, "Enter", 13)
+        sees(page, "#refusal", "web lacks the right administer")
+        enter(page, "#token", strong)
         press(page, "Enter", 13)
         sees(page, "#verdict", "All is well")
         check_equal(ask(page, "SELECT 1 AS one", "^1 row"), [["one"], ["1"]], "a query with the token")
+        check_equal(ask(page, "SELECT * FROM shared", "token ops"), [], "a table that the token may not read")
         page.value("window.isOld = true")
         page.call("Page.reload")
         wait_until(lambda: not page.value("window.isOld"), PATIENCE, "the page is loaded again")

@@ -63,6 +63,8 @@ struct OverviewHost: Sendable {
     var json: JSONValue {
         let condition = report.condition
         let build = condition?.build ?? ""
+        // Lags by origin are asked for, and may be newer than what it last had reason to tell.
+        let lag = condition?.lag99 ?? report.lags.map(\.percentile99).max()
         return .members(
             ("id", .string(member.record.actor.description)), ("name", .maybe(member.attributes.host)),
             ("region", .maybe(member.attributes.region)), ("address", .string("\(member.record.address)")), ("state", .string(state)),
@@ -70,7 +72,7 @@ struct OverviewHost: Sendable {
             ("self", .boolean(report.isSelf)), ("health", .string(health.rawValue)), ("last_heard", .maybe(report.lastHeard)),
             ("told_at", .maybe(condition?.heard)), ("build", build.isEmpty ? .null : .string(build)),
             ("caught_up", condition.map { .boolean($0.hasCaughtUp) } ?? .null), ("behind_seconds", .inSeconds(condition?.behind)),
-            ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(condition?.lag99)),
+            ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(lag)),
             ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(troubles.map(JSONValue.trouble))))
     }
 

@@ -104,7 +104,8 @@ package struct StatusText {
         var here: [String] = []
         if let database = overview["database"], let bytes = database["bytes"]?.number {
             here = [
-                "database \(Amount.size(bytes: bytes))", Amount.count(database["table_count"]?.number ?? 0, "table"),
+                "database \(Amount.size(bytes: bytes + (database["log_bytes"]?.number ?? 0)))",
+                Amount.count(database["table_count"]?.number ?? 0, "table"),
                 Amount.count(database["subscription_count"]?.number ?? 0, "subscription"),
             ]
         }

@@ -51,7 +51,10 @@ extension ClusterPage {
         nav a:hover { color: var(--ink); background: var(--soft); }
         #live { min-width: 6.5rem; }
         #stale { padding: .6rem 1.75rem; text-align: center; background: color-mix(in srgb, var(--warning-mark) 24%, var(--page)); }
-        main.stale > :not(#query) { filter: grayscale(1); opacity: .75; }
+        main.stale > :not(#query) {
+          --ink: var(--dim); --ok: var(--dim); --warning: var(--dim); --critical: var(--dim); color: var(--dim);
+          --ok-mark: #9aa09e; --warning-mark: var(--gone); --critical-mark: var(--gone);
+        }
         section { margin-top: 2.6rem; min-width: 0; }
         footer { margin: 2.6rem 0; }
         .heading { display: flex; flex-wrap: wrap; align-items: center; gap: .4rem 1.2rem; margin-bottom: .75rem; }
@@ -169,7 +172,8 @@ extension ClusterPage {
         textarea { display: block; width: 100%; resize: vertical; line-height: 1.5; padding: .6rem .7rem; background: var(--page); }
         .actions { display: flex; align-items: baseline; gap: .8rem; margin-top: .75rem; overflow-wrap: anywhere; }
         #result .scroll { max-height: 32rem; border-top: 1px solid var(--line); }
-        #result thead th { position: sticky; top: 0; background: var(--soft); }
+        #result thead { position: sticky; top: 0; background: var(--soft); }
+        #result tr::after { content: ""; display: table-cell; width: 100%; }
         #result td { font-family: var(--mono); font-size: .9rem; padding-block: .3rem; }
         #result td span { display: inline-block; width: max-content; max-width: 36rem; white-space: pre-wrap; overflow-wrap: anywhere; }
 

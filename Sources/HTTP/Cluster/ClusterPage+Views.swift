@@ -25,7 +25,7 @@ extension ClusterPage {
             tile("Hosts up", `${whole(present.length)} of ${whole(counted.length)}`,
               `in ${count(new Set(counted.map((host) => host.region)).size, "region")}`, has("down")),
             behind?.behind_seconds >= 1 ? tile("Furthest behind", span(behind.behind_seconds), label(behind), has("behind"))
-              : tile("Furthest behind", behind && "None", behind ? "no host, as they tell" : "not told yet"),
+              : tile("Furthest behind", behind && "None", behind ? "as the hosts tell" : "not told yet"),
             tile("Slowest writes, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "none lately"),
             tile("Least disk left", size(full?.disk_free_bytes), full ? label(full) : "not told yet", has("disk")));
           show("attention", attention.length > 0 && h("div", { class: "card" }, attention.map(concernView)));
@@ -178,13 +178,13 @@ extension ClusterPage {
           }
           const { tables, subscriptions } = database;
           const writer = ({ last_writer: id }) => state.hosts.has(id) ? label(state.hosts.get(id)) : id?.slice(0, 8) ?? "";
-          show("tables-note", `${count(database.table_count, "table")} in ${size(database.bytes)}, and ${size(database.log_bytes)} of log`,
+          show("tables-note", `${count(database.table_count, "table")}, ${size(database.bytes + database.log_bytes)} on disk with the log`,
             part(tables, database.table_count, "largest"));
           show("table-list", tables.length ? listing("Tables", [
             { name: "Table", by: (table) => table.name, cell: (table) => action({ title: "Show its first rows", class: "mono link" },
               () => browse(table.name), visible(table.name)) },
             amount("Rows", "rows", whole), amount("Size", "bytes", meter(size, tables, "bytes")),
-            amount("Changes a second", "changes_per_second", (rate) => rate ? figure(rate) : dim("0")),
+            amount("Changes a second", "changes_per_second", (rate) => rate >= 0.1 ? figure(rate) : dim(rate ? "< 0.1" : "0")),
             { name: "Last writer", by: writer, cell: writer }, amount("Written", "last_written", ago),
           ], tables, (table) => table.name) : empty("No table is replicated yet."));
           show("subscriptions-note", `${whole(database.subscription_count)} at this host`,

@@ -1,6 +1,7 @@
 """DB-API 2.0 by its public compliance suite and by what it promises of transactions; SQLAlchemy and pandas over it."""
 
 import datetime
+import pathlib
 import unittest
 from collections.abc import Iterator
 from typing import Any
@@ -95,6 +96,10 @@ def test_writes_are_gathered_until_the_commit(local: LocalAgent, client: Client)
     connection.cursor().executemany(INSERT, [[4], [1]])
     with pytest.raises(dbapi.IntegrityError):
         connection.commit()
+    with pytest.raises(dbapi.ProgrammingError, match="last commit has failed"):
+        connection.commit()
+    connection.rollback()
+    connection.commit()
     connection.execute("DELETE FROM notes")
     connection.close()
     assert ids(client) == [1, 2, 3]
@@ -182,6 +187,22 @@ def test_a_block_is_one_transaction(local: LocalAgent, client: Client) -> None:
             inner.rollback()
         assert ids(client) == [1, 2]
     assert ids(client) == [2]
+
+
+def test_a_failed_commit_is_not_that_of_the_next_block(local: LocalAgent, client: Client) -> None:
+    engine = engine_of(local)
+    with engine.connect() as connection:
+        connection.exec_driver_sql(INSERT, [(1,), (1,)])
+        with pytest.raises(sa.exc.IntegrityError):
+            connection.commit()
+    with engine.begin() as connection:
+        assert connection.exec_driver_sql("SELECT id FROM notes").all() == []
+
+
+def test_a_local_agent_is_not_configured_by_the_environment(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DB__PATH", str(tmp_path / "production.db"))
+    with LocalAgent(SCHEMA):
+        assert list(tmp_path.iterdir()) == []
 
 
 def test_sqlalchemy_with_autocommit(local: LocalAgent, client: Client) -> None:

@@ -138,6 +138,8 @@ class Connection:
         self._gathered: list[Checked] = []
         self._count = 0
         """Of the statements since the last commit or rollback, gathered or run."""
+        self._has_failed = False
+        """The last commit has, and nothing was written or rolled back since."""
         self._last: tuple[Transaction, ...] = ()
         """With several agents, what a read waits for."""
 
@@ -150,7 +152,7 @@ class Connection:
         if value != self._autocommit:
             if self._gathered:
                 raise ProgrammingError("statements are gathered: commit or roll back before autocommit is changed")
-            self._autocommit, self._count = value, 0
+            self._autocommit, self._count, self._has_failed = value, 0, False
 
     def cursor(self) -> "Cursor":
         self._check()
@@ -160,15 +162,19 @@ class Connection:
         return self.cursor().execute(operation, parameters)
 
     def commit(self) -> None:
-        """Errors of what was gathered come here. After one, nothing is gathered any more."""
+        """Errors of what was gathered come here. After one, nothing is gathered any more, and to commit once more is an error, too."""
         self._check()
+        if self._has_failed:
+            raise ProgrammingError("the last commit has failed, and its statements are not kept: execute them anew, or roll back")
         gathered, self._gathered, self._count = self._gathered, [], 0
         if gathered:
+            self._has_failed = True
             self._run(gathered)
+            self._has_failed = False
 
     def rollback(self) -> None:
         self._check()
-        count, self._gathered, self._count = self._count, [], 0
+        count, self._gathered, self._count, self._has_failed = self._count, [], 0, False
         if count and self._autocommit:
             raise NotSupportedError(f"nothing is rolled back: with autocommit, what {count} statement(s) have written is committed")
 
@@ -182,7 +188,7 @@ class Connection:
 
     def __exit__(self, kind: object, *_: object) -> None:
         try:
-            if kind is None and not self.closed:
+            if kind is None and self._gathered:
                 self.commit()
         finally:
             self.close()
@@ -204,6 +210,7 @@ class Connection:
         if rows:
             self._gathered += self._checked(operation, rows)
             self._count += len(rows)
+            self._has_failed = False
 
     def _checked(self, operation: str, rows: list[Parameters]) -> list[Checked]:
         """At once, so that an error is this statement's, and the program may go on to change its parameters."""

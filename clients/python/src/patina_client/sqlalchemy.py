@@ -71,6 +71,15 @@ class PatinaDialect(SQLiteDialect):
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         return bool(dbapi_conn.autocommit)
 
+    def do_commit(self, dbapi_connection: Any) -> None:
+        try:
+            dbapi_connection.commit()
+        except BaseException:
+            # SQLAlchemy itself refuses a second commit, but may hand the connection on without a rollback.
+            if not dbapi_connection.closed:
+                dbapi_connection.rollback()
+            raise
+
     def do_rollback(self, dbapi_connection: Any) -> None:
         # SQLAlchemy rolls back whenever a connection is left without a commit: an error here would hide the program's own.
         try:

@@ -54,7 +54,9 @@ class LocalAgent:
         log = self.directory / "agent.log"
         with log.open("wb") as file:
             command = [self._executable, "--config", str(self.directory / "config.toml"), "agent"]
-            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=self.directory)
+            # A variable such as DB__PATH or GOSSIP__BOOTSTRAP wins over the file, and is meant for an agent that is no test's.
+            variables = {name: value for name, value in os.environ.items() if "__" not in name}
+            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=self.directory, env=variables)
         until = time.monotonic() + START_SECONDS
         with Client(self.url, timeout=5) as client:
             while self._process.poll() is None and time.monotonic() < until:

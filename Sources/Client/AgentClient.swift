@@ -45,7 +45,8 @@ public struct AgentClient: Sendable {
 
     /// A client of several agents of one cluster. It asks the first until that fails, then the next, and stays with the one that answers.
     ///
-    /// A transaction moves on only while it cannot have run. A stream that has begun moves on only where it may begin anew.
+    /// A transaction moves on only while it cannot have run. A stream that has begun moves on only where it may begin anew. Transactions
+    /// with an `idempotencyKey`, and `changes`, always go to the first: keys and ids mean something at one agent only.
     public init(_ urls: [String], token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
         guard !urls.isEmpty else { throw .misuse("a client needs the URL of at least one agent") }
         agents = Agents(try urls.map { (url) throws(AgentClientError) in try AgentURL(url, tls: tls) })
@@ -79,11 +80,7 @@ public struct AgentClient: Sendable {
     public func execute(
         _ statements: [Statement], options: ExecuteOptions = ExecuteOptions()
     ) async throws(AgentClientError) -> TransactionReply {
-        var options = options
-        if options.idempotencyKey == nil {
-            options.idempotencyKey = "\(UInt64.random(in: 0...UInt64.max))-\(UInt64.random(in: 0...UInt64.max))"
-        }
-        return try await transact(statements, options)
+        try await transact(statements, options)
     }
 
     // MARK: Read

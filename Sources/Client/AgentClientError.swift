@@ -82,6 +82,9 @@ extension AgentClientError {
         switch error {
         case .unsendable(let reason): self = .misuse("this request cannot be sent: \(reason)")
         case .unreachable(let reason): self = .unreachable(request: place, reason: reason)
+        // In GnuTLS's words. Unlike what it says of certificates, these may come when the request has long been read.
+        case .refused(let reason) where reason.hasSuffix("Internal error") || reason.hasSuffix("Bad record MAC"):
+            self = .broken(request: place, reason: error.description)
         case .refused:
             let advice =
                 "Its certificate must name the host that is called, and come from the authority in ca_file under [api.tls] of the "

@@ -14,7 +14,7 @@ public struct ExecuteOptions: Hashable, Sendable {
     /// How long each statement may take; nil: as long as it needs.
     public var timeout: Duration?
     /// Names the transaction: however often it is sent under one key, the node runs it once. Nil: a key of its own, which the attempts of
-    /// this call share.
+    /// this call share. With a key it goes to the first of several agents, and to no other.
     public var idempotencyKey: String?
     /// Nil: the node that is asked is enough.
     public var wait: Wait?

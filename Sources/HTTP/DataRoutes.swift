@@ -45,7 +45,8 @@ extension APIHandler {
             case .failure(.keyOfAnotherTransaction):
                 exchange.respond(transactionFailure(422, StoreError.keyOfAnotherTransaction.description))
             case .failure(let error) where error.isForbidden: exchange.respond(.error(403, error.description))
-            case .failure(let error): exchange.respond(transactionFailure(error.isOverload ? 503 : 500, error.message))
+            case .failure(let error):
+                exchange.respond(transactionFailure(error.isOverload ? 503 : 500, error.message, code: error.code(hasKey: key != nil)))
             }
         }
         exchange.onGone(cancel)
@@ -124,12 +125,16 @@ extension APIHandler {
         return writer.bytes
     }
 
-    private func transactionFailure(_ status: Int, _ message: String) -> Response {
+    private func transactionFailure(_ status: Int, _ message: String, code: String? = nil) -> Response {
         var writer = JSONWriter()
         writer.raw("{\"results\":[{\"error\":")
         writer.string(message)
         writer.raw("}")
         finish(&writer, time: .zero, version: nil)
+        if let code {
+            writer.raw(",\"code\":")
+            writer.string(code)
+        }
         writer.raw("}")
         return .json(status, writer.bytes)
     }
@@ -150,6 +155,26 @@ extension StoreError {
         switch self {
         case .busy, .closed: true
         case .sqlite, .schema, .refusedSchema, .corrupt, .notReadOnly, .statementRefused, .parameter, .tooLarge, .interrupted: false
+        }
+    }
+
+    /// What a failure tells beyond that this attempt is taken back (`docs/failures.md`).
+    fileprivate func code(hasKey: Bool) -> String? {
+        // A commit whose sync has failed may be in the log all the same, and be found by the next start.
+        if isFatal { return "outcome_unknown" }
+        return hasKey && isOfStatement ? "statement_failed" : nil
+    }
+
+    /// Only running a statement gives these, so the key was looked for in vain. A lock, a full disk or the end of its time may also meet a
+    /// transaction before its key is found, or afterwards in the commit that it shares.
+    private var isOfStatement: Bool {
+        switch self {
+        // ERROR, TOOBIG, CONSTRAINT, MISMATCH and RANGE.
+        case .sqlite(let code, _, _): [1, 18, 19, 20, 25].contains(code & 0xFF)
+        case .notReadOnly, .statementRefused, .parameter: true
+        // An interruption for the sake of other writers comes so, too.
+        case .tooLarge(let message): !message.contains("perf.sql_tx_timeout")
+        case .schema, .refusedSchema, .corrupt, .interrupted, .busy, .closed: false
         }
     }
 

@@ -105,7 +105,7 @@ enum OpenAPI {
                     "rows_affected": { "type": "integer" }, "time": { "type": "number" }, "error": { "type": "string" },
                     "columns": { "type": "array" }, "rows": { "type": "array" }, "rows_lost": { "type": "boolean" } } } },
                   "time": { "type": "number" }, "version": { "type": ["integer", "null"] }, "actor_id": { "type": "string" },
-                  "repeated": { "type": "boolean" },
+                  "repeated": { "type": "boolean" }, "code": { "type": "string" },
                   "durable": { "type": "object", "required": ["enough", "has", "missing"] } } } } } },
               "Lines": { "description": "A JSON value a line" },
               "Counts": { "description": "All rows together, and the names that are no table", "content": { "application/json": {

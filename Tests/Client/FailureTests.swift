@@ -2,7 +2,6 @@
 // Method: a real agent in this process behind a proxy that loses, replaces and withholds answers; its table tells what happened.
 
 import Foundation
-import PatinaClient
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -12,6 +11,7 @@ import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaClient
 
 /// A client that wastes no time between attempts.
 func hastyClient(_ url: String) throws -> AgentClient {
@@ -36,6 +36,7 @@ func outcome(_ body: () async throws -> Void) async -> String {
 @Suite("Client and failures")
 struct FailureTests {
     private static let busy = Gateway.Deed.answer(503, "max concurrency limit reached")
+    private static let locked = Gateway.Deed.answer(500, #"{"results":[{"error":"rusqlite: database is locked"}]}"#)
     private static let rows = "{\"columns\":[\"a\"]}\n{\"row\":[1,[7]]}\n{\"eoq\":{\"time\":0}}\n"
 
     /// What the proxy does in each kind of failure.
@@ -43,6 +44,10 @@ struct FailureTests {
         "misuse": [.pass], "unreachable": [.pass], "untrusted": [.pass], "denied": [.answer(401, "")], "busy": [busy], "failed": [.pass],
         "key-taken": [.pass], "lost-once": [.lose, .pass], "rows-lost": [.lose, .pass], "not-durable": [.pass], "lost": [.lose],
         "silent": [.hang], "gateway": [.replace(504, ""), .replace(503, "upstream connect error"), .replace(500, "<html>")],
+        "storage-failed": [
+            .replace(500, #"{"results":[{"error":"state.db was removed"}],"code":"outcome_unknown"}"#),
+            .replace(500, #"{"results":[{"error":"rusqlite: disk I/O error"}]}"#),
+        ], "lost-then-hindered": [.lose, locked],
         "garbled": [.replace(200, "<html>"), .replace(200, "{\"results\":[{}]}")], "lost-then-unreachable": [.loseAndEnd],
         "lost-then-busy": [.lose, busy], "lost-then-denied": [.lose, .answer(401, "")], "lost-then-failed": [.lose, .pass],
     ]
@@ -79,7 +84,9 @@ struct FailureTests {
         case "misuse": options.idempotencyKey = "order 17\r\nx-other: 1"
         case "unreachable": client = try hastyClient("http://\(nobody.address)")
         case "untrusted": return try await untrusted(statements)
-        case "failed", "lost-then-failed": statements.append("DELETE FROM nope")
+        case "failed": statements.append("DELETE FROM nope")
+        // Of which only the answer's code says what it is.
+        case "lost-then-failed": statements.append("SELECT json('{')")
         case "key-taken":
             options.idempotencyKey = kind
             try await direct.execute("SELECT 1", options: options)
@@ -119,6 +126,37 @@ struct FailureTests {
         Task { said.complete(await task.value) }
         defer { task.cancel() }
         return await said.wait(atMost: limit) ?? ".cancelled"
+    }
+
+    @Test("failures: a key in doubt stays so from call to call, until the agent says what became of it")
+    func doubt() async throws {
+        let taken = Gateway.Deed.answer(422, #"{"results":[{"error":"the idempotency key belongs to another transaction"}]}"#)
+        let done = Gateway.Deed.answer(200, #"{"results":[{"rows_affected":0}]}"#)
+        let gateway = try Gateway(Self.locked, .answer(503, ""), Self.busy, taken, Self.locked, done, Self.busy)
+        var options = ExecuteOptions(idempotencyKey: "order-17")
+        options.retries = 0
+        let client = try hastyClient(gateway.url)
+        for expected in [".refused", ".broken", ".broken", ".refused", ".broken", "result", ".refused"] {
+            #expect(await outcome { try await client.execute("A", options: options) } == expected)
+        }
+        #expect(gateway.seen.count == 7)
+    }
+
+    @Test("failures: keys of the program's, and ids of changes, are those of the first agent")
+    func firstAgent() async throws {
+        let (first, second) = (try Gateway(Self.busy), try Gateway(.answer(401, "")))
+        var client = try AgentClient([first.url, second.url])
+        client.reconnect = try hastyClient(first.url).reconnect
+        _ = await outcome { try await client.execute("A", options: ExecuteOptions(idempotencyKey: "order-17")) }
+        _ = await outcome { for try await _ in client.changes(restart: true) {} }
+        #expect(first.seen.count == 14 && second.seen.isEmpty)
+    }
+
+    @Test("failures: an alert of TLS that may follow a request does not say that it was not sent")
+    func alert() async {
+        for (alert, expected) in [("Internal error", ".broken"), ("Bad record MAC", ".broken"), ("Certificate is bad", ".unreachable")] {
+            #expect(await outcome { throw AgentClientError(.refused(reason: "the other side refused: \(alert)"), "here") } == expected)
+        }
     }
 
     @Test("failures: rows that a former agent leaves out of a second answer are not taken for none")

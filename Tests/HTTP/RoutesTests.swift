@@ -72,6 +72,26 @@ struct RoutesTests {
         }
     }
 
+    @Test(
+        "transactions: a failure says whether the key was looked for, and when the disk leaves the outcome open",
+        arguments: [
+            (StoreError.sqlite(code: 1555, message: "UNIQUE", sql: "A"), "statement_failed"),
+            (.tooLarge(message: "the value"), "statement_failed"), (.tooLarge(message: "others waited (perf.sql_tx_timeout)"), ""),
+            (.sqlite(code: 5, message: "locked", sql: nil), ""), (.sqlite(code: 13, message: "full", sql: nil), ""), (.interrupted, ""),
+            (.sqlite(code: 1034, message: "fsync", sql: nil), "outcome_unknown"), (.corrupt(message: "gone"), "outcome_unknown"),
+        ])
+    func codeOfFailure(error: StoreError, code: String) async throws {
+        var backend = ScriptedBackend()
+        backend.onTransact = { (_, _) async throws(StoreError) in throw error }
+        try await withServer(backend) { url in
+            let fields = [("content-type", "application/json"), ("idempotency-key", "k")]
+            let keyed = try await send(.post, url + "/v1/transactions", body: #"["A"]"#, headers: fields)
+            #expect(keyed.status == 500 && (keyed.json?["code"]?.string ?? "") == code)
+            let plain = try await send(.post, url + "/v1/transactions", body: #"["A"]"#)
+            #expect(plain.json?["code"]?.string == (code == "outcome_unknown" ? code : nil))
+        }
+    }
+
     // MARK: Queries
 
     @Test("queries: columns, numbered rows and the end, a line each")

@@ -5,12 +5,17 @@ final class Agents: Sendable {
     /// Requests of each kind that wait for their answers at once: half of what an agent takes.
     static let requestsAtOnce = 64
 
+    /// Keys that are remembered as being in doubt. The oldest go first.
+    static let mostDoubts = 10_000
+
     /// At least one.
     let urls: [AgentURL]
     /// Apart, so that transactions that wait for other nodes keep no query waiting.
     let reads = Turnstile(requestsAtOnce)
     let writes = Turnstile(requestsAtOnce)
     private let known = Monitor((preferred: 0, untyped: Set<Int>()))
+    /// Each key with its place in the order in which they came.
+    private let doubts = Monitor((count: 0, keys: [String: Int]()))
 
     init(_ urls: [AgentURL]) { self.urls = urls }
 
@@ -23,6 +28,18 @@ final class Agents: Sendable {
     func takesTyped(_ agent: Int) -> Bool { known.withLock { !$0.untyped.contains(agent) } }
 
     func noteUntyped(_ agent: Int) { known.withLock { _ = $0.untyped.insert(agent) } }
+
+    /// Whether a transaction under this key of the program's may have run, and no answer has said since what became of it.
+    func isInDoubt(_ key: String) -> Bool { doubts.withLock { $0.keys[key] != nil } }
+
+    func note(_ key: String, isInDoubt: Bool) {
+        doubts.withLock { doubts in
+            doubts.count += 1
+            doubts.keys[key] = isInDoubt ? doubts.count : nil
+            guard doubts.keys.count > Self.mostDoubts, let oldest = doubts.keys.min(by: { $0.value < $1.value }) else { return }
+            doubts.keys[oldest.key] = nil
+        }
+    }
 }
 
 /// Lets so many in at once, and the others in the order in which they came.

@@ -85,6 +85,8 @@ struct ChangeCursor: StreamCursor {
         self.tables = tables
     }
 
+    var staysWithFirstAgent: Bool { true }
+
     func next() -> StreamCall {
         StreamCall(request: Self.request(after: last, tables: tables), lostStatus: last == nil ? nil : 400)
     }

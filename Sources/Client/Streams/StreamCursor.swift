@@ -4,6 +4,9 @@ import PatinaProtocol
 protocol StreamCursor<Event>: Sendable {
     associatedtype Event: Sendable
 
+    /// Programs keep its places for a later run, and are not told whose they are: so they are always those of the first agent.
+    var staysWithFirstAgent: Bool { get }
+
     /// Asks for what comes next. Throws `lost` when there is no way to go on.
     func next() throws(AgentClientError) -> StreamCall
 
@@ -19,6 +22,10 @@ protocol StreamCursor<Event>: Sendable {
 
     /// Forgets where it was, so that `next` begins anew.
     mutating func restart(because reason: String)
+}
+
+extension StreamCursor {
+    var staysWithFirstAgent: Bool { false }
 }
 
 struct StreamCall: Hashable, Sendable {

@@ -125,9 +125,9 @@ struct StreamFollower<Event: Sendable>: Sendable {
 
     /// Waits for an agent that is starting, but not as long as for one that was there.
     private mutating func begin(_ call: StreamCall) async throws(AgentClientError) {
-        let hasPlace = call.lostStatus != nil
-        var attempts = Attempts(client, beginningWith: hasPlace ? 0 : nil, retries: client.retries, patience: client.timeout)
-        attempts.isPinned = hasPlace
+        let isPinned = cursor.staysWithFirstAgent
+        var attempts = Attempts(client, beginningWith: isPinned ? 0 : nil, retries: client.retries, patience: client.timeout)
+        attempts.isPinned = isPinned
         while answer == nil {
             do throws(AgentClientError) {
                 answer = try await client.open(call.request, at: attempts.agent, patience: client.timeout, lostStatus: call.lostStatus)
@@ -144,7 +144,7 @@ struct StreamFollower<Event: Sendable>: Sendable {
             cursor.restart(because: reason)
         } else if let agent, error.isTemporary {
             let count = client.agents.urls.count
-            if restarts, count > 1, (failures + 1) % Self.failuresAtOneAgent == 0 {
+            if restarts, count > 1, !cursor.staysWithFirstAgent, (failures + 1) % Self.failuresAtOneAgent == 0 {
                 self.agent = (agent + 1) % count
                 cursor.restart(because: "\(client.agents.urls[agent]) does not answer, and another agent goes on")
             }

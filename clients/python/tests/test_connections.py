@@ -7,6 +7,7 @@ import random
 import signal
 import socket
 import ssl
+import struct
 from collections.abc import Callable
 from typing import Any
 
@@ -25,7 +26,7 @@ INSERT = "INSERT INTO rows (number) VALUES (1)"
 
 
 def test_the_next_agent_is_asked_and_kept(stage: Stage, connect: Connect) -> None:
-    busy, good = stage(says(503)), stage(says(200, DONE), says(200, ROW))
+    busy, good = stage(says(503, b"too many")), stage(says(200, DONE), says(200, ROW))
     client = connect([stage().url, busy.url, good.url], resend=NEVER)
     assert client.execute(INSERT).rows_affected == 1
     assert client.query("SELECT 1").one() == (1,)
@@ -46,6 +47,53 @@ def test_a_transaction_that_may_have_run_stays(stage: Stage, connect: Connect) -
     client.execute(INSERT)
     client.execute(INSERT, key="other", agent=second.url)
     assert len(second.calls) == 2
+
+
+def test_a_key_in_doubt_stays_so_and_keeps_its_agent(stage: Stage, connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+    busy, taken = says(503, b"too many"), says(422, {"results": [{"error": "another transaction's"}]})
+    first, second = stage(busy), stage(drops, busy, taken, says(401), says(200, DONE), busy, drops)
+    client = connect([first.url, second.url], resend=NEVER)
+    with pytest.raises(OutcomeUnknown) as caught:
+        client.execute(INSERT)
+    for kind in (OutcomeUnknown, RequestFailed, OutcomeUnknown):
+        with pytest.raises(kind):
+            client.execute(INSERT, key=caught.value.key)
+    client.execute(INSERT, key=caught.value.key)
+    with pytest.raises(Unavailable):
+        client.execute(INSERT, key=caught.value.key)
+    assert len(first.calls) == 1
+
+    monkeypatch.setattr("patina_client.agents.MOST_DOUBTS", 1)
+    with pytest.raises(OutcomeUnknown):
+        client.execute(INSERT, key="later", agent=second.url)
+    with pytest.raises(Unavailable, match=first.url):
+        client.execute(INSERT, key=caught.value.key)
+
+
+def test_a_read_follows_a_write_that_was_sent_again(stage: Stage, connect: Connect) -> None:
+    first, second = stage(drops, says(200, DONE), says(200, ROW)), stage(says(200, ROW))
+    client = connect([first.url, second.url], resend=QUICK)
+    client.execute(INSERT)
+    client.query("SELECT 1").one()
+    assert second.calls == []
+
+
+def test_an_error_that_the_program_handles_is_not_taken_for_the_cause(stage: Stage) -> None:
+    def resets(call: Call) -> None:
+        call.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+    with Client(stage(resets).url, resend=NEVER) as client:
+        try:
+            raise ssl.SSLCertVerificationError("of a site that the program watches")
+        except ssl.SSLError:
+            with pytest.raises(OutcomeUnknown):
+                client.execute(INSERT)
+
+
+def test_a_proxy_is_told_not_to_compress(stage: Stage, connect: Connect) -> None:
+    server = stage(says(200, ROW))
+    connect(server).query("SELECT 1").one()
+    assert server.calls[0].headers["accept-encoding"] == "identity"
 
 
 def test_time_outs_hold(stage: Stage, connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -244,6 +292,15 @@ def test_answers_in_any_pieces(data: bytes, is_kept: bool) -> None:
     for end in range(1, len(data) if is_kept else 0):
         with pytest.raises(Break):
             read(data[:end], 7)
+
+
+def test_fields_that_contradict_each_other() -> None:
+    head = b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n"
+    assert read(head + b"content-length: 1\r\n\r\na", 99) == (b"a", True)
+    assert read(head + b"connection: close\r\nconnection: other\r\n\r\na", 99) == (b"a", False)
+    assert read(head + b"transfer-encoding: chunked\r\n\r\n2\r\nab\r\n0\r\n\r\n", 99) == (b"ab", False)
+    with pytest.raises(Break, match="not HTTP"):
+        read(head + b"content-length: 2\r\n\r\nab", 99)
 
 
 def test_any_bytes_are_an_answer_or_a_break() -> None:

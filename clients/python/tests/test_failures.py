@@ -43,28 +43,36 @@ def after_another(call: Call) -> None:
 
 
 BUSY = says(503, b"max concurrency limit reached")
+GATEWAYS = [(502, b"<html>"), (504, {"error": "timeout"}), (500, b"oh"), (524, b""), (503, b"upstream connect error"), (503, b"")]
+GATEWAYS += [(500, {"error": "Internal Server Error"}), (503, {"error": "Response timeout"}), (202, b"")]
+
+
+def fails(reason: str, **more: str) -> Part:
+    return says(500, {"results": [{"error": reason}], **more})
+
+
+HINDERED = [fails(f"rusqlite: {reason}") for reason in ("database is locked", "interrupted", "database or disk is full")]
 PLAYS = {
     "misuse": [Play([passes], options={"key": "a\r\nx-other: 1"}), Play([passes], [(INSERT, [2**63])])],
     "unreachable": [Play([])],
     "untrusted": [Play([passes])],
     "denied": [Play([says(401)]), Play([says(403, {"error": "the token may not write"})])],
     "busy": [Play([BUSY]), Play([says(503, {"results": [{"error": "the store is closed"}]})])],
-    "failed": [Play([passes], FAILING)],
+    "failed": [Play([passes], FAILING), *(Play([part]) for part in HINDERED)],
     "key-taken": [Play([after_another])],
     "lost-once": [Play([loses, passes]), Play([after(loses, says(504)), passes])],
     "rows-lost": [Play([loses, passes], f"{INSERT} RETURNING zeroblob(70000)")],
     "not-durable": [Play([passes], options={"wait": 1, "wait_timeout": 0.01})],
     "lost": [Play([loses]), Play([cut_off])],
     "silent": [Play([after(loses, Call.hang)])],
-    "gateway": [
-        Play([after(loses, says(status, body))])
-        for status, body in [(502, b"<html>"), (504, {"error": "timeout"}), (500, b"oh"), (524, b""), (503, b"upstream connect error")]
-    ],
+    "gateway": [Play([after(loses, says(status, body))]) for status, body in GATEWAYS],
+    "storage-failed": [Play([after(loses, part)]) for part in (fails("gone", code="outcome_unknown"), fails("rusqlite: disk I/O error"))],
+    "lost-then-hindered": [Play([loses, part]) for part in HINDERED],
     "garbled": [Play([after(loses, says(200, body))]) for body in (b"<html>", {"results": [{}], "version": 1, "actor_id": "x"})],
     "lost-then-unreachable": [Play([after(loses, stops)])],
     "lost-then-busy": [Play([loses, BUSY])],
     "lost-then-denied": [Play([loses, says(status)]) for status in (401, 403, 404, 413)],
-    "lost-then-failed": [Play([loses, passes], FAILING), Play([drops, passes], FAILING)],
+    "lost-then-failed": [Play([loses, passes], FAILING), Play([drops, passes], [INSERT, "SELECT json('{')"])],
 }
 
 

@@ -10,6 +10,7 @@ import pytest
 from patina_client import Client, ConnectionFailed, OutcomeUnknown, PatinaError, Reconnect, RequestFailed, Unavailable
 
 ANSWER = {"results": [{"rows_affected": 1}], "version": 1, "actor_id": "0" * 32}
+FAILURE = {"results": [{"error": "rusqlite: no such table: rows"}]}
 
 
 def asked(*answers: int | type[httpx.RequestError], key: str | None = None) -> tuple[list[Any], PatinaError | None]:
@@ -20,7 +21,7 @@ def asked(*answers: int | type[httpx.RequestError], key: str | None = None) -> t
         keys.append(request.headers["idempotency-key"])
         match left.pop(0):
             case int(status):
-                return httpx.Response(status, content=json.dumps(ANSWER if status == 200 else {"error": "no"}))
+                return httpx.Response(status, content=json.dumps(ANSWER if status == 200 else FAILURE))
             case error:
                 raise error("broken", request=request)
 

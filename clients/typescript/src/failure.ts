@@ -12,6 +12,8 @@ export interface Facts {
   isSilence?: boolean;
   /** Of a refusal: its body is an agent's, and no proxy's. */
   isAgents?: boolean;
+  /** Of a refusal of a transaction from 500 on: the agent itself says that nothing of this attempt stays. */
+  isNotRun?: boolean;
   /** Of a refusal: the agent has looked for the transaction's key, and run its statements in vain. */
   isVerdict?: boolean;
   /** Of a refusal, such as `history_lost`. */
@@ -117,9 +119,14 @@ export function refusal(place: string, { status, statusText }: Response, body: s
   const reason = (isJSON ? said : body?.trim().slice(0, longestText)) || statusText || "no reason given";
   const hint = hasPassword && status === 400 && !isJSON ? aboutPassword : advice[status] ?? "";
   const error = new RequestError(`${place}: ${status}, ${reason}${hint}`, status, reason);
+  // The words are for former agents, which have no codes.
+  const isOpen = json?.code === "outcome_unknown" || /^(rusqlite: disk I\/O error|the answer under the idempotency key)/.test(reason);
+  const isOfStatement = json?.code === "statement_failed" || /^rusqlite: .*(no such |constraint failed)/.test(reason);
+  const isTakenBack = isJSON && json?.results?.[0]?.error === said && [422, 500, 503].includes(status) && !isOpen;
   known.set(error, {
+    isNotRun: isTakenBack || (status === 503 && /^(max concurrency|too many)/.test(body ?? "")),
     isAgents: isJSON || (status === 503 && body !== undefined && /^($|max concurrency|too many)/.test(body)),
-    isVerdict: isJSON && json?.results !== undefined && status !== 503,
+    isVerdict: isTakenBack && (status === 422 || (status === 500 && isOfStatement)),
     code: json?.code,
   });
   return error;

@@ -80,8 +80,8 @@ export class Writer {
   }
 }
 
-/** Of a status from 500 on, only the agent's own 503 says that nothing was done: a proxy may have passed the request on. */
+/** Of a status from 500 on, only the agent's own says that nothing was done: a proxy may have passed the request on. */
 function mayHaveRun(error: unknown): boolean {
-  if (error instanceof RequestError) return error.status >= 500 && !(error.status === 503 && factsOf(error).isAgents);
+  if (error instanceof RequestError) return error.status >= 500 && !factsOf(error).isNotRun;
   return error instanceof ConnectionError && !factsOf(error).isUnsent;
 }

@@ -37,7 +37,7 @@ Deno.test("what is known of a write", async (test) => {
     "unreachable": [{ url: nobody }],
     "untrusted": [{ url: `https://127.0.0.1:${stranger.addr.port}` }],
     "denied": [{ token: "other" }, { fetch: answering(403, '{"error":"the token may not write"}') }],
-    "busy": [{ fetch: busy }, { fetch: answering(503) }, { fetch: answering(503, '{"results":[{"error":"closed"}]}') }],
+    "busy": [{ fetch: busy }, { fetch: answering(503, '{"results":[{"error":"closed"}]}') }],
     "failed": [{ statement: "DELETE FROM missing" }],
     "key-taken": [{ options: { key: "taken" }, before: () => direct.execute("DELETE FROM notes", [], { key: "taken" }) }],
     "lost-once": [{ fetch: inTurn(losing, fetch) }, { fetch: inTurn(passingOn(504, ""), fetch) }],
@@ -48,7 +48,12 @@ Deno.test("what is known of a write", async (test) => {
       { options: { timeoutSeconds: 0.1 }, graceSeconds: 0.1, before: () => agent.freeze(), after: () => agent.freeze(false) },
       { silenceSeconds: 2, before: () => agent.freeze(), after: () => agent.freeze(false) },
     ],
-    "gateway": [500, 502, 503, 504, 524].map((status) => ({ fetch: passingOn(status, "upstream reset") })),
+    "gateway": [500, 502, 503, 504, 524].flatMap((status) =>
+      ["upstream reset", "", '{"error":"timeout"}'].map((body) => ({ fetch: passingOn(status, body) }))
+    ),
+    "storage-failed": ['{"results":[{"error":"gone"}],"code":"outcome_unknown"}', '{"results":[{"error":"rusqlite: disk I/O error"}]}']
+      .map((body) => ({ fetch: passingOn(500, body) })),
+    "lost-then-hindered": [{ fetch: inTurn(losing, answering(500, '{"results":[{"error":"rusqlite: database is locked"}]}')) }],
     "garbled": ["<html>", "{}", "null", '{"results":null}', '{"results":[null]}'].map((body) => ({ fetch: passingOn(200, body) })),
     "lost-then-unreachable": [{ fetch: inTurn(losing, (_, init) => fetch(nobody, init)) }],
     "lost-then-busy": [{ fetch: inTurn(losing, busy) }],

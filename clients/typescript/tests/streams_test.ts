@@ -39,11 +39,12 @@ Deno.test("transactions are sent under one key until there is an answer", async 
   equal([new Set(keys.slice(0, 3)).size, keys.slice(3)], [1, ["mine", "mine", "mine", "mine"]]);
   await rejects(client.execute("DELETE FROM a", [], { key: "é" }), /key is "é", but must be/);
 
-  const busy: Answer = { status: 503, end: "clean" };
+  const busy: Answer = { status: 503, chunks: ["max concurrency limit reached"], end: "clean" };
   await rejects(script([busy, busy], 1).client.execute("DELETE FROM a"), { name: "RequestError", status: 503 });
   // The answer that was lost may have been a success, unless another one says that it was none.
   await rejects(script([{}, busy], 1).client.execute("DELETE FROM a"), { name: "ConnectionError" });
-  await rejects(script([{}, { ...busy, status: 500, chunks: ['{"results":[{"error":"no"}]}'] }], 1).client.execute("DELETE FROM a"), {
+  const failed = '{"results":[{"error":"no"}],"code":"statement_failed"}';
+  await rejects(script([{}, { ...busy, status: 500, chunks: [failed] }], 1).client.execute("DELETE FROM a"), {
     name: "RequestError",
     status: 500,
   });

@@ -2,8 +2,9 @@
 
 import os
 import sys
+from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from .addresses import Address, Verify, address, tls_context
 from .messages import Request
@@ -13,6 +14,8 @@ from .ways import Answer, Break, Way
 
 STATUS_AT_ONCE = 4
 """As many requests for its health or for counts as an agent takes."""
+MOST_DOUBTS = 10_000
+"""Keys of transactions with an unknown outcome that a client remembers. The oldest go first."""
 
 
 class Agent:
@@ -56,6 +59,13 @@ class Agent:
             self._begin()
 
 
+class Doubt(NamedTuple):
+    """Of a key whose transaction had an unknown outcome. Once that is known it keeps its agent, where alone it runs once."""
+
+    agent: Agent
+    is_open: bool
+
+
 class Agents:
     """All requests go to one of them until it fails, so that a program reads what it has written."""
 
@@ -71,6 +81,12 @@ class Agents:
         way = _way(places, verify, transport, is_async=is_async)
         self.all = [Agent(place, way(place), at_once) for place in places]
         self.current = self.all[0]
+        self.doubts: OrderedDict[str | None, Doubt] = OrderedDict()
+
+    def remember(self, key: str | None, doubt: Doubt) -> None:
+        self.doubts[key] = doubt
+        if len(self.doubts) > MOST_DOUBTS:
+            self.doubts.popitem(last=False)
 
     def named(self, url: str) -> Agent:
         wanted = address(url).url

@@ -68,6 +68,10 @@ class Attempts:
         self._rounds = 0
         self._seconds = 0.0
 
+    def begin_in_doubt(self) -> None:
+        """An earlier call has sent this key here, and its outcome is still unknown."""
+        self.unknown = _unknown(Break("to an earlier call with this key"), self.agent, self._request)
+
     def pause(self, error: Break | PatinaError, seconds: float) -> float:
         """Raises when it is of no use, or the attempts or the time are used up. `seconds` is how long this one took."""
         request, failed = self._request, self.agent
@@ -100,7 +104,7 @@ class Attempts:
 
 def _may_have_run(error: Break | PatinaError) -> bool:
     if isinstance(error, RequestFailed):
-        return error.status >= 500 and not error._is_agents
+        return not error._is_not_run
     return error.was_sent if isinstance(error, Break) else True
 
 

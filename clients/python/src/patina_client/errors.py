@@ -29,6 +29,8 @@ class RequestFailed(PatinaError):
 
     _is_agents = False
     """The answer has the form of the agent's errors, and so is not that of a proxy."""
+    _is_not_run = False
+    """Of a transaction: nothing of this attempt stays."""
     _is_verdict = False
     """The agent has looked for the key of a transaction: no earlier attempt is committed either."""
 

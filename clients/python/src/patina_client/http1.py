@@ -66,7 +66,9 @@ class AnswerReader:
         headers = self.headers
         for line in lines:
             name, _, value = line.partition(":")
-            headers[name.lower()] = value.strip()
+            name, value = name.lower(), value.strip()
+            # Two lengths that differ are no length then, and a "close" is not hidden by a second field.
+            headers[name] = value if headers.get(name, value) == value else f"{headers[name]}, {value}"
         if status in (204, 304):
             self._left = 0
         elif "transfer-encoding" in headers:
@@ -78,7 +80,8 @@ class AnswerReader:
                 raise _malformed(head)
             self._left = int(headers["content-length"])
         self.status = status
-        self.keeps_connection = found[1] == "1" and self._left is not None and "close" not in headers.get("connection", "").lower()
+        has_clear_end = self._left is not None and not (self._is_chunked and "content-length" in headers)
+        self.keeps_connection = found[1] == "1" and has_clear_end and "close" not in headers.get("connection", "").lower()
 
     def _read_chunks(self, data: bytes) -> bytes:
         pieces, place = [], 0

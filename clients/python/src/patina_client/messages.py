@@ -1,10 +1,10 @@
 """What is asked of an agent, and what it answers. No IO."""
 
 import json
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
-from re import fullmatch
 from secrets import token_hex
 from typing import Any, Literal, NamedTuple
 from urllib.parse import quote, urlencode
@@ -70,7 +70,7 @@ class TableStats:
 
 def execute(body: list[Checked], timeout: float | None, key: str | None, wait: int | str, wait_timeout: float) -> Request:
     key = token_hex(16) if key is None else key
-    if not fullmatch("[!-~]{1,255}", key):
+    if not re.fullmatch("[!-~]{1,255}", key):
         raise ValueError(f"key is {key!r}, but must be 1 to 255 ASCII characters without blanks")
     waiting = {"wait": wait, "wait_timeout": wait_timeout} if wait else {}
     patience = None if timeout is None else timeout * len(body) + (wait_timeout if wait else 0)
@@ -170,11 +170,9 @@ def failure(status: int, body: bytes) -> RequestFailed:
     """The error that an answer with another status than 200 stands for."""
     match answer := _json(body):
         case {"error": said} | {"results": [{"error": said}]}:
-            # The agent has found the key of a transaction that is committed, and cannot say what that has done.
-            reason, is_agents = str(said), status <= 503 and status != 502 and "the answer under the idempotency key" not in str(said)
+            reason, is_agents = str(said), True
         case _:
-            reason = body[:2000].decode(errors="replace").strip()
-            is_agents = status == 503 and (not reason or reason.startswith(("max concurrency", "too many")))
+            reason, is_agents = body[:2000].decode(errors="replace").strip(), False
     text = reason or "no reason was given"
     if status == 401:
         text = "the agent wants a token, and not this one: pass that of its api.authorization"
@@ -183,7 +181,16 @@ def failure(status: int, body: bytes) -> RequestFailed:
     else:
         error = RequestFailed(f"{text} (status {status})", status)
     error.reason, error.code = reason, answer.get("code") if isinstance(answer, dict) else None
-    error._is_agents, error._is_verdict = is_agents, is_agents and status in (422, 500)
+    error._is_agents = is_agents
+    if is_agents and "results" in answer and status in (422, 500, 503):
+        # The words are for former agents, which have no codes.
+        is_open = error.code == "outcome_unknown" or reason.startswith(("rusqlite: disk I/O error", "the answer under the idempotency key"))
+        is_of_statement = error.code == "statement_failed" or bool(re.match("rusqlite: .*(no such |constraint failed)", reason))
+        error._is_not_run = not is_open
+        error._is_verdict = not is_open and (status == 422 or (status == 500 and is_of_statement))
+    else:
+        # Proxies answer with any status from 500 on for requests that they have passed on.
+        error._is_not_run = 300 <= status < 500 or (status == 503 and body.startswith((b"max concurrency", b"too many")))
     return error
 
 

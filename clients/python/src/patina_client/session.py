@@ -9,9 +9,9 @@ from weakref import WeakSet
 
 from . import messages
 from .addresses import bearer
-from .agents import Agent, Agents
+from .agents import Agent, Agents, Doubt
 from .attempts import ONCE, Attempts, Reconnect, may_pass, told
-from .errors import ConnectionFailed, PatinaError, RequestFailed, Unavailable
+from .errors import ConnectionFailed, OutcomeUnknown, PatinaError, RequestFailed, Unavailable
 from .lines import LineReader, RowReader
 from .messages import Request, Transaction
 from .streams import Changes, Stream
@@ -79,11 +79,31 @@ class Session:
         self, body: list[Checked], key: str | None = None, wait: int | str = 0, wait_timeout: float = 0, agent: str | None = None
     ) -> Steps[Transaction]:
         request = messages.execute(body, self.timeout, key, wait, wait_timeout)
+        agents = self.agents
         # A key of the program's may have been sent before, and only the agent that got it then knows.
-        only = self.agents.named(agent) if agent else None if key is None else self.agents.all[0]
+        earlier = agents.doubts.get(key)
+        only = agents.named(agent) if agent else None if key is None else earlier.agent if earlier else agents.all[0]
         if messages.is_nothing(body):
             return messages.NOTHING
-        return (yield from self.ask(request, lambda answer: messages.read_transaction(answer, body), self.resend, only))
+        attempts = Attempts(agents, request, self.resend, only)
+        is_in_doubt = earlier == (only, True)
+        if is_in_doubt:
+            attempts.begin_in_doubt()
+        try:
+            done = yield from self._ask(request, lambda answer: messages.read_transaction(answer, body), attempts)
+        except OutcomeUnknown:
+            agents.remember(request.key, Doubt(attempts.agent, is_open=True))
+            raise
+        except RequestFailed as error:
+            # 422 says nothing of the statements that an earlier call had under this key.
+            if is_in_doubt and error.status != 422:
+                agents.remember(key, Doubt(attempts.agent, is_open=False))
+            raise
+        if is_in_doubt:
+            agents.remember(key, Doubt(attempts.agent, is_open=False))
+        if not agent:
+            agents.current = attempts.agent  # Also after it had failed: the next read must find what was written.
+        return done
 
     def ready(self) -> Steps[bool]:
         try:
@@ -92,8 +112,10 @@ class Session:
             return False
         return True
 
-    def ask(self, request: Request, read: Callable[[bytes], T], resend: Reconnect, only: Agent | None = None) -> Steps[T]:
-        attempts = Attempts(self.agents, request, resend, only)
+    def ask(self, request: Request, read: Callable[[bytes], T], resend: Reconnect) -> Steps[T]:
+        return self._ask(request, read, Attempts(self.agents, request, resend, None))
+
+    def _ask(self, request: Request, read: Callable[[bytes], T], attempts: Attempts) -> Steps[T]:
         while True:
             began = monotonic()
             try:

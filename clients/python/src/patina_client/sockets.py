@@ -46,6 +46,7 @@ class Sockets:
         self._is_closed = False
         self._last_good: object = None
         self._fields = f" HTTP/1.1\r\nhost: {address.authority}\r\nuser-agent: patina-client\r\ncontent-type: application/json\r\n"
+        self._fields += "accept-encoding: identity\r\n"  # Without the field a proxy may compress (RFC 9110, 12.5.3).
 
     def open(self, request: Request, body: bytes | None, authorization: str | None) -> Steps["SocketAnswer"]:
         head = f"{request.method} {self._address.prefix}{request.path}{self._fields}"

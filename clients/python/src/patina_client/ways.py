@@ -57,8 +57,9 @@ def not_connected(error: BaseException) -> Break:
 
 
 def _of_tls(error: BaseException | None, *, is_connected: bool) -> Break | None:
+    # Not by `__context__`, which leads on to whatever the program is handling. httpcore has the cause as an argument.
     while error and not isinstance(error, ssl.SSLError):
-        error = error.__cause__ or error.__context__
+        error = error.__cause__ or next((each for each in error.args if isinstance(each, BaseException)), None)
     if not isinstance(error, ssl.SSLError):
         return None
     reason = getattr(error, "reason", None) or ""

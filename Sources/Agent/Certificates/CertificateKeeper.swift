@@ -35,6 +35,7 @@ final class CertificateKeeper: Sendable {
         let certificates: [(key: String, path: String)]
         /// Keys and the authority.
         let others: [String]
+        var authority: String?
         /// Others verify them, and want to know that they are a member's.
         var areVerified = true
 
@@ -45,11 +46,13 @@ final class CertificateKeeper: Sendable {
                 certificates = [("gossip.tls.cert_file", server.certificate)]
                 others = [server.key] + (authority.map { [$0] } ?? [])
                 areVerified = authority != nil
+                self.authority = authority
             case .mutual(let server, let authority, let client):
                 certificates =
                     [("gossip.tls.cert_file", server.certificate)]
                     + (client.certificate == server.certificate ? [] : [("gossip.tls.client.cert_file", client.certificate)])
                 others = [server.key, client.key, authority]
+                self.authority = authority
             }
         }
 
@@ -171,8 +174,21 @@ final class CertificateKeeper: Sendable {
             let advice = "put a new one and its key in its place (`patina tls` makes them), which needs no restart"
             return Symptom(.certificate, "\(matter): \(advice)", about: certificate.key)
         }
-        return state.withLock { $0.faults }.map { Symptom(.certificate, $0) } + ends
+        return state.withLock { $0.faults }.map { Symptom(.certificate, $0) } + ends + endingAuthority(at: now)
             + nameless.map { Symptom(.certificate, Self.advice($0)) }
+    }
+
+    /// While an authority is changed its file has the old one and the new one: the one that ends last counts.
+    private func endingAuthority(at now: time_t) -> [Symptom] {
+        guard let path = gossip.authority, let pem = state.withLock({ $0.gossip[path] }) ?? nil else { return [] }
+        let mark = "-----BEGIN CERTIFICATE-----"
+        let ends = String(decoding: pem, as: UTF8.self).split(separator: mark).compactMap { part in
+            (try? X509Certificate(pem: Array((mark + part).utf8)))?.expiration
+        }
+        guard let end = ends.max(), end - now < noticeDays * 86_400 else { return [] }
+        let matter = "the authority \(path) (gossip.tls.ca_file) \(end <= now ? "ended" : "ends") at \(text(of: end))"
+        let advice = "add a new one to that file on every host, and then give each host a certificate of it"
+        return [Symptom(.certificate, "\(matter): \(advice)", about: "gossip.tls.ca_file")]
     }
 
     /// Certificates between nodes that do not say that they are a member's: those of earlier releases and of other tools.

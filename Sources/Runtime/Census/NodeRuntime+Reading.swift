@@ -10,12 +10,7 @@ extension NodeRuntime: ReadingSource {
         var reading = NodeReading()
         reading.tables = await census.tables()
         let followed = await subscriptions.loads()
-        reading.subscriptions = followed.queries.sorted { $0.cost > $1.cost }.map { load in
-            var subscription = NodeReading.Subscription(id: load.id.description, sql: load.sql)
-            (subscription.listeners, subscription.rows, subscription.cost) = (load.listeners, UInt64(load.rows), load.cost)
-            (subscription.backlog, subscription.stalled) = (load.backlog, load.stalled)
-            return subscription
-        }
+        reading.subscriptions = followed.queries.sorted { $0.cost > $1.cost }.map { NodeReading.Subscription($0) }
         (reading.subscriptionCost, reading.resultBytes) = (followed.cost, UInt64(clamping: followed.resultBytes))
         (reading.tableFollowers, reading.changeFollowers) = (followed.tableFollowers, followed.changeFollowers)
         if case .file(let path) = census.location {
@@ -27,6 +22,13 @@ extension NodeRuntime: ReadingSource {
     private static func size(of path: String) -> UInt64 {
         var status = stat()
         return stat(path, &status) == 0 ? UInt64(clamping: status.st_size) : 0
+    }
+}
+
+extension NodeReading.Subscription {
+    init(_ load: FollowingLoad.Query) {
+        self.init(id: load.id.description, sql: load.sql)
+        (listeners, rows, cost, backlog, stalled) = (load.listeners, UInt64(load.rows), load.cost, load.backlog, load.stalled)
     }
 }
 

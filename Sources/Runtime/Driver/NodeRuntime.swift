@@ -71,7 +71,7 @@ public final class NodeRuntime: AgentBackend {
         self.fatal = fatal
         self.ownLoop = ownLoop
         troubleKeeper = TroubleKeeper(configuration, watchdog: watchdog, logger: logger)
-        keepLookingForTroubles()
+        keepReadingForTroubles()
     }
 
     // MARK: Start

@@ -38,7 +38,7 @@ extension NodeDriver {
                 loop.execute { self.found(findings) }
             }
         }
-        let period = configuration.conditionPeriod / (looks < OwnCondition.earlyLooks ? 3 : 1)
+        let period = min(configuration.conditionPeriod, configuration.troubles.period) / (looks < OwnCondition.earlyLooks ? 3 : 1)
         _ = loop.schedule(after: period) { [weak self] in self?.keepReporting(looks: looks + 1, find: find) }
     }
 

@@ -27,11 +27,7 @@ extension NodeRuntime: HostSource {
 
     private func findings() async -> OwnCondition.Findings {
         var findings = OwnCondition.Findings()
-        if let source = self as any AgentBackend as? any TroubleSource {
-            findings.troubles = await source.troubles()
-        } else {
-            findings.troubles = await status()?.problems.map { Trouble(.other, $0) } ?? []
-        }
+        findings.troubles = await troubles()
         if case .file(let path) = driver.configuration.location { findings.freeBytes = Files.freeBytes(at: path) }
         return findings
     }

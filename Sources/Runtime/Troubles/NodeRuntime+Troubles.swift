@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaFeeds
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -32,36 +33,30 @@ final class TroubleKeeper: Sendable {
 
 extension NodeRuntime: TroubleSource {
     package func troubles() async -> [Trouble] {
-        await lookForTroubles() ? troubleKeeper.watch.withLock { $0.troubles } : []
+        guard let look = await ask({ $0.lookForTroubles() }) ?? nil else { return [] }
+        troubleKeeper.take(look)
+        return troubleKeeper.watch.withLock { $0.troubles }
     }
 
     /// From now on these count among the troubles of this host. `symptoms` is called often, on any thread, and must not block.
     package func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) { troubleKeeper.others.withLock { $0 = symptoms } }
 
-    /// The log is to hear of a trouble also when nobody asks. Ends with the node.
-    func keepLookingForTroubles() {
+    /// Looks at subscriptions, and seldom at tables, which may have to be counted for it. Ends with the node.
+    ///
+    /// All else is looked at for what the other members are told, so the log hears of a trouble also when nobody asks.
+    func keepReadingForTroubles() {
         let settings = driver.configuration.troubles
         Task { [weak self] in
-            repeat { try? await Task.sleep(for: settings.period) } while await self?.lookForTroubles() == true
+            var due = Instant.now + settings.tablePeriod
+            while (try? await Task.sleep(for: settings.readingPeriod)) != nil, let self, await ask({ $0.running != nil }) == true {
+                let followed = await subscriptions.loads().queries.map { NodeReading.Subscription($0) }
+                troubleKeeper.watch.withLock { $0.take(subscriptions: followed, now: .now) }
+                guard Instant.now >= due else { continue }
+                let tables = await census.tables()
+                troubleKeeper.watch.withLock { $0.take(tables: tables, now: .now) }
+                due = .now + settings.tablePeriod
+            }
         }
-        // By itself: a reading that takes long must not look like a process that stood still.
-        Task { [weak self] in
-            repeat { try? await Task.sleep(for: settings.readingPeriod) } while await self?.readForTroubles() == true
-        }
-    }
-
-    /// False after the end.
-    private func lookForTroubles() async -> Bool {
-        guard let look = await ask({ $0.lookForTroubles() }) ?? nil else { return false }
-        troubleKeeper.take(look)
-        return true
-    }
-
-    /// False after the end.
-    private func readForTroubles() async -> Bool {
-        guard let reading = await (self as any AgentBackend as? any ReadingSource)?.reading() else { return false }
-        troubleKeeper.watch.withLock { $0.take(reading, now: .now) }
-        return true
     }
 }
 
@@ -83,6 +78,7 @@ extension NodeDriver {
         }
         if let apart = leads.symptom(among: sight.members, now: now) { look.symptoms.append(apart) }
         look.hasCaughtUp = watch.company == .caughtUp
+        (look.behind, look.missingVersions) = (ownCondition.arrears.behind, ownCondition.missingVersions)
         look.mended = sight.audit.repaired
         look.hasLeft = left.current != nil
         return look

@@ -24,8 +24,9 @@ package struct TroubleSettings: Hashable, Sendable {
     package init() {}
 
     /// Between two looks that nobody has asked for.
-    var period: Duration { min(.seconds(5), max(.milliseconds(250), min(behind, memory, readingPeriod * 2) / 4)) }
+    var period: Duration { min(.seconds(3), max(.milliseconds(250), min(behind, memory, readingPeriod * 2) / 4)) }
 
-    /// Between two looks at tables and subscriptions, which are dearer.
-    var readingPeriod: Duration { min(.seconds(30), max(.milliseconds(250), min(subscriber, tableGrowth / Trend.parts) / 2)) }
+    /// Between two looks at subscriptions, and at tables.
+    var readingPeriod: Duration { min(.seconds(30), max(.milliseconds(250), min(subscriber / 2, tablePeriod))) }
+    var tablePeriod: Duration { tableGrowth / (Trend.parts * 4) }
 }

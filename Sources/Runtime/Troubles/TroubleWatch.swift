@@ -34,8 +34,9 @@ struct TroubleWatch {
     private var growth = GrowthWatch()
     private var subscribers = SubscriberWatch()
     private var mended: (rows: UInt64, at: Instant?) = (0, nil)
-    /// What the last reading showed.
-    private var read: [Symptom] = []
+    /// What the last readings showed.
+    private var growing: [Symptom] = []
+    private var slow: [Symptom] = []
     /// What the last look showed that needs memory.
     private var remembered: [Symptom] = []
     private var hasCaughtUp = false
@@ -55,7 +56,7 @@ struct TroubleWatch {
     /// - Returns: `problems`: the sentences of this moment, with today's figures and without any patience.
     mutating func take(_ look: Look) -> [String] {
         // Many ask at once, and one may be overtaken: what it saw is past.
-        guard look.at >= looked, !look.hasLeft else { return (look.symptoms + remembered + read).map(\.text) }
+        guard look.at >= looked, !look.hasLeft else { return (look.symptoms + remembered + growing + slow).map(\.text) }
         let (now, awake) = (look.at, awake(at: look.at))
         looked = now
         hasCaughtUp = look.hasCaughtUp
@@ -65,16 +66,21 @@ struct TroubleWatch {
             behind.look(behind: look.behind, missing: look.missingVersions, hasCaughtUp: hasCaughtUp, awake: awake, settings, now: now),
         ]
         remembered += others.compactMap(\.self)
-        let all = look.symptoms + remembered + read
+        let all = look.symptoms + remembered + growing + slow
         // Who has just come to has not met the others yet.
         book.enter(all, doubting: awake < NodeWatch.patienceForOthers ? .cutOff : nil, now: now, wall: look.wall, logger)
         return all.map(\.text)
     }
 
     /// The next look has what this shows.
-    mutating func take(_ reading: NodeReading, now: Instant) {
-        read = growth.look(at: reading.tables, hasCaughtUp: hasCaughtUp, settings, now: now)
-        read += subscribers.look(at: reading.subscriptions, awake: awake(at: now), settings, now: now)
+    mutating func take(tables: [NodeReading.Table], now: Instant) {
+        growing = growth.look(at: tables, hasCaughtUp: hasCaughtUp, settings, now: now)
+    }
+
+    /// The same.
+    mutating func take(subscriptions: [NodeReading.Subscription], now: Instant) {
+        let awake = awake(at: now)
+        slow = subscribers.look(at: subscriptions, awake: awake, settings, now: now)
     }
 
     private mutating func awake(at now: Instant) -> Duration {

@@ -47,6 +47,7 @@ tests)
         node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
         bind9-dnsutils haproxy unbound                          # look for services in the end-to-end tests
         valgrind                                                # counts what rows, events and requests cost
+        prometheus faketime                                     # judges the alert rules; makes a clock jump
         nginx-light                                             # is configured by templates in the end-to-end tests
     )
     ;;

@@ -70,6 +70,7 @@ import stand_ins  # noqa: E402
 import subscriptions  # noqa: E402
 import templates  # noqa: E402
 import tokens  # noqa: E402
+import troubles  # noqa: E402
 import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
@@ -84,6 +85,7 @@ MODULES = [
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
     library_forms,
+    copies, troubles,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

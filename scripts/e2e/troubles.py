@@ -74,7 +74,7 @@ def writing(member: Member) -> Iterator[None]:
 
 
 def test_a_certificate_runs_out(workspace: Workspace) -> None:
-    """A host gets a certificate that was made 360 days ago, then one that is for another host, then a good one."""
+    """A host gets a certificate that was made 360 days ago, one for another host, an authority that ends, and good ones."""
     if not namespaces.possible():
         return
     with watched(workspace) as cluster:
@@ -88,6 +88,14 @@ def test_a_certificate_runs_out(workspace: Workspace) -> None:
         last.cli("reload")
         wait_until(lambda: f"does not name {last.host.address}" in str(last.logged("trouble: ", "certificate")), PATIENCE, "it objects")
         last.certify(last.host.address)
+        old, authority = workspace.directory / "old", cluster.network.shared / "ca_cert.pem"
+        old.mkdir()
+        run(["faketime", "-f", "-1820d", workspace.patina, "tls", "ca", "generate"], cwd=old)
+        good, ending = authority.read_text(), (old / "ca_cert.pem").read_text()
+        authority.write_text(ending)
+        last.cli("reload")
+        check("(gossip.tls.ca_file) ends at" in str(last.get("/v1/status")["problems"]), "an authority that ends is not named")
+        authority.write_text(ending + good)
         last.cli("reload")
         check_over(last, "certificate")
 

@@ -4,7 +4,7 @@
 In turn an agent is killed, restored from a backup, copied, runs out of disk, drops a column and gets it again, or is reached by a path that
 drops large packets. The disk is a small tmpfs, for which one has to be root; without that it is left out, and said so. Beside each agent
 another program reads its database and moves the write-ahead log, in every way that SQLite has. All the while agents must name what is wrong
-with them, and nothing else.
+with them, and nothing else: a trouble needs a cause that is there, or was within the last 20 seconds. With --without-faults there is none.
 """
 
 import argparse
@@ -24,7 +24,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 from harness import SCHEMA, Agent, Failure, Workspace, check, check_equal, wait_for_equal_dumps, wait_until
-from health_watch import COPY, DISK, FULL, LACKING, HealthWatch
+from health_watch import BEHIND, COPY, DISK, FILLING, FULL, GRACE, LACKING, HealthWatch, down
 from path import Path
 
 AGENTS = 5
@@ -32,6 +32,8 @@ AGENTS = 5
 SMALL_DISK, NARROW = 3, 4
 # Room for the rows of a minute at 1,000 a second, with their log, and what there is from the start.
 DISK_MEGABYTES_A_MINUTE, DISK_MEGABYTES = 50, 300
+# An agent names a disk with 256, and the log can take the difference before anybody looks.
+SHORT_MEGABYTES = 320
 
 
 # A table that is written now and then, and whose column goes and comes back.
@@ -121,15 +123,17 @@ def private_mebibytes(agent):
 
 
 class Soak:
-    def __init__(self, workspace, rate, every, minutes):
-        self.workspace, self.every = workspace, every
+    def __init__(self, workspace, rate, every, minutes, has_faults):
+        self.workspace, self.every, self.has_faults = workspace, every, has_faults
+        self.health = HealthWatch()
         self.disk_megabytes = int(DISK_MEGABYTES + minutes * DISK_MEGABYTES_A_MINUTE)
         self.path = Path()
-        self.has_disk = os.geteuid() == 0
+        self.has_disk = has_faults and os.geteuid() == 0
         self.agents, self.copies, self.samples, self.events = [], [], [], []
         for number in range(AGENTS):
             lines = f'external_addr = "127.0.0.1:{self.path.port}"' if number == NARROW else ""
-            agent = Agent(workspace, f"node-{number + 1}", self.agents[:2], schema=WHOLE, lines=lines)
+            name = f"node-{number + 1}"
+            agent = Agent(workspace, name, self.agents[:2], schema=WHOLE, lines=lines + self.health.lines_for(name))
             if number == NARROW:
                 self.path.target = ("127.0.0.1", agent.gossip_port)
             # A page cache grows with the database up to its bound, which would hide what does not end.
@@ -142,11 +146,11 @@ class Soak:
         self.neighbours = [Neighbour(agent) for agent in self.agents]
         self.round = 0
         self.write_kept()
-        self.health = HealthWatch()
         self.health.agents += self.agents
         if self.has_disk:
-            # Some of it is gone for good when many minutes are written.
-            self.health.explain(self.agents[SMALL_DISK], DISK)
+            # It is made for the rows of this run, and no more.
+            self.health.explain(self.agents[SMALL_DISK], FILLING)
+        self.is_disk_short = False
 
     def mount(self, agent):
         """Puts the database, and nothing else, on a small disk."""
@@ -169,9 +173,10 @@ class Soak:
 
     def kill(self, number):
         agent = self.agents[number % 3]
-        agent.kill()
-        time.sleep(2)
-        agent.start()
+        with self.health.causing(None, down(agent.gossip_port)):
+            agent.kill()
+            time.sleep(2)
+            agent.start()
         return f"killed {agent.name}"
 
     def restore(self, _):
@@ -179,7 +184,7 @@ class Soak:
         agent, copy = writer.agent, writer.agent.directory / "backup.db"
         agent.cli("backup", copy)
         time.sleep(self.every / 4)
-        with self.neighbours[0].files, writer.paused():
+        with self.neighbours[0].files, writer.paused(), self.health.causing(None, down(agent.gossip_port)):
             wait_until(lambda: self.is_elsewhere(writer), 60, "a peer has what is about to be lost")
             agent.terminate()
             agent.cli("restore", copy, "--self-actor-id")
@@ -190,7 +195,8 @@ class Soak:
     def clone(self, _):
         writer = self.writers[1]
         agent = writer.agent
-        copy = Agent(self.workspace, f"copy-{len(self.copies) + 1}", [self.agents[0]], schema=WHOLE)
+        name = f"copy-{len(self.copies) + 1}"
+        copy = Agent(self.workspace, name, [self.agents[0]], schema=WHOLE, lines=self.health.lines_for(name))
         copy.configuration.write_text(copy.configuration.read_text().replace("[db]", "[db]\ncache_size_kib = -8192"))
         self.health.explain(agent, COPY)
         self.health.explain(copy, COPY)
@@ -200,7 +206,9 @@ class Soak:
             for suffix in ("", "-wal", ".reservation"):
                 shutil.copyfile(f"{agent.database}{suffix}", f"{copy.database}{suffix}")
             agent.start()
-        copy.start()
+        # The two are one member until they meet, and then one of them starts again.
+        with self.health.causing(None, down(agent.gossip_port), down(copy.gossip_port)):
+            copy.start()
         self.copies.append(copy)
         self.health.agents.append(copy)
         self.writers.append(Writer(copy, writer.rate))
@@ -211,16 +219,24 @@ class Soak:
         if not self.has_disk:
             return "no small disk: not root"
         filler = self.agents[SMALL_DISK].directory / "disk" / "filler"
-        self.health.explain(self.agents[SMALL_DISK], FULL)
-        with contextlib.suppress(OSError), open(filler, "wb") as file:
-            while True:
-                file.write(bytes(1 << 16))
-                file.flush()
-        self.health.check_names(self.agents[SMALL_DISK], DISK, self.every)
-        time.sleep(self.every / 3)
-        filler.unlink()
-        self.health.check_ends(self.agents[SMALL_DISK], FULL, 30)
+        with self.health.causing(self.agents[SMALL_DISK], DISK, FULL, BEHIND):
+            with contextlib.suppress(OSError), open(filler, "wb") as file:
+                while True:
+                    file.write(bytes(1 << 16))
+                    file.flush()
+            self.health.check_names(self.agents[SMALL_DISK], DISK, self.every)
+            time.sleep(self.every / 3)
+            filler.unlink()
+            self.health.check_ends(self.agents[SMALL_DISK], FULL, 30)
         return f"filled the disk of {self.agents[SMALL_DISK].name}"
+
+    def is_due(self, moment):
+        """Whether a moment has come. Meanwhile the rows themselves may leave the small disk little room, for good."""
+        if self.has_disk and not self.is_disk_short:
+            self.is_disk_short = shutil.disk_usage(self.agents[SMALL_DISK].database.parent).free < SHORT_MEGABYTES << 20
+            if self.is_disk_short:
+                self.health.explain(self.agents[SMALL_DISK], DISK)
+        return time.monotonic() > moment
 
     def write_kept(self) -> None:
         """Writes all rows of `kept` anew, and waits until everybody has them."""
@@ -238,7 +254,7 @@ class Soak:
     def take_back(self, _) -> str:
         """A new schema drops a column at one agent, and is taken back. No audit may take from the others what the column held."""
         agent = self.agents[2]
-        self.health.explain(agent, LACKING)
+        lacking = self.health.explain(agent, LACKING)
         for schema, options in ((DROPPED, ["--allow-destructive"]), (WHOLE, [])):
             (agent.directory / "schema.sql").write_text(schema)
             agent.cli("reload", *options)
@@ -250,10 +266,13 @@ class Soak:
         self.write_kept()
         agent.cli("cluster", "audit", timeout=300)
         self.health.check_ends(agent, LACKING, 30)
+        lacking.until = time.monotonic() + GRACE
         return f"dropped a column at {agent.name}, and made it again"
 
     def narrow(self, _):
-        self.path.limit = 1_232 if self.path.limit > 1_232 else 65_535
+        # Until its packets are smaller it may seem to be down.
+        with self.health.causing(None, down(self.path.port)):
+            self.path.limit = 1_232 if self.path.limit > 1_232 else 65_535
         return f"packets to {self.agents[NARROW].name}: at most {self.path.limit} bytes"
 
     # The run.
@@ -277,8 +296,8 @@ class Soak:
             thread.start()
         began = time.monotonic()
         steps = [self.kill, self.restore, self.kill, self.narrow, self.take_back, self.kill, self.clone, self.kill, self.fill]
-        for number, step in enumerate(itertools.cycle(steps)):
-            wait_until(lambda number=number: time.monotonic() - began > (number + 1) * self.every, 3_600, "time passes", 0.5)
+        for number, step in enumerate(itertools.cycle(steps if self.has_faults else [lambda _: "all is well"])):
+            wait_until(lambda number=number: self.is_due(began + (number + 1) * self.every), 3_600, "time passes", 0.5)
             self.health.wait_until_well(60)
             if time.monotonic() - began > seconds:
                 break
@@ -308,9 +327,10 @@ class Soak:
             self.check_health(agent)
         check(self.health.is_alive(), "the watch over the health has ended early")
         self.health.is_over = True
+        check(self.health.looks > 0, "no agent has told its troubles")
         check(not self.health.false_alarms, f"agents named what was not so: {self.health.false_alarms[:5]}")
         return {
-            "looks_at_health": self.health.looks,
+            "looks_at_health": self.health.looks, "troubles": self.health.begun,
             "acknowledged": len(acknowledged), "refused": sum(writer.refused for writer in self.writers), "missing": 0,
             "events": self.events, "dropped_packets": self.path.dropped, "checkpoints_by_others": sum(each.moves for each in self.neighbours),
             "samples": [dict(zip(("seconds", "agent", "mebibytes", "files"), sample)) for sample in self.samples],
@@ -331,17 +351,18 @@ def main():
     parser.add_argument("--minutes", type=float, default=30, help="how long things go wrong (default: 30)")
     parser.add_argument("--every", type=int, default=20, help="seconds between two misfortunes (default: 20)")
     parser.add_argument("--rate", type=int, default=500, help="transactions a second, on all agents together (default: 500)")
+    parser.add_argument("--without-faults", action="store_true", help="only write and read: no agent may have any trouble")
     parser.add_argument("--json", help="where to write events, memory and descriptors over time")
     parsed = parser.parse_args()
     workspace = Workspace(parsed.patina)
     soak = None
     try:
-        soak = Soak(workspace, parsed.rate, parsed.every, parsed.minutes)
+        soak = Soak(workspace, parsed.rate, parsed.every, parsed.minutes, not parsed.without_faults)
         result = soak.run(parsed.minutes * 60)
         if parsed.json:
             pathlib.Path(parsed.json).write_text(json.dumps(result, indent=1))
         print(f"{result['acknowledged']} acknowledged rows, each on every node; {result['refused']} refused; "
-              f"{result['looks_at_health']} looks at the health of agents, no false alarm; "
+              f"{result['looks_at_health']} looks at the health of agents, no false alarm, true ones: {result['troubles']}; "
               f"{result['checkpoints_by_others']} checkpoints by another program")
     except Failure as failure:
         sys.exit(f"failed: {failure}")

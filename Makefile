@@ -128,7 +128,7 @@ test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writ
 test-subscriptions: deps release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")
 	python3 scripts/soak/subscriptions.py --patina $(RELEASE) $(OPTIONS)
 
-soak: deps release ## Five agents under writes while machines, files and paths misbehave: no acknowledged row is lost (MINUTES=30)
+soak: deps release ## Five agents under writes while machines, files and paths misbehave: no acknowledged row is lost (MINUTES=30, OPTIONS=--without-faults)
 	python3 scripts/soak/cluster.py --patina $(RELEASE) --minutes $(or $(MINUTES),30) $(OPTIONS)
 
 soak-small: deps release $(SCHEMATHESIS) ## One agent with 192 MiB, 1,024 descriptors and a read-only root outlives drawn requests, hungry queries and slow clients (MINUTES=60)

@@ -100,6 +100,7 @@ private struct TransactionGroup {
         let isFirst = uncommitted.isEmpty
         let changes = store.overlay.changes
         let mark = isFirst ? nil : store.context.recorder?.mark
+        let counted = isFirst ? nil : store.tally?.mark
         do throws(StoreError) {
             if isFirst { try store.beginWriting() } else { try store.connection.statement(Self.savepoint).run() }
             let outcome =
@@ -122,6 +123,7 @@ private struct TransactionGroup {
                     try store.connection.statement(Self.rollBack).run()
                     try store.connection.statement(Self.release).run()
                     if let mark { store.context.recorder?.rollBack(to: mark) }
+                    if let counted { store.tally?.rollBack(to: counted) }
                 } catch {
                     store.connection.rollBack()
                 }

@@ -51,6 +51,21 @@ import Testing
         #expect(expected.subtracting(lines(facts)) == [])
     }
 
+    @Test("metrics: a node that is behind without gaps says what it lacks")
+    func firstLoad() {
+        var (facts, condition) = (ScrapeFacts(status: AgentStatus(actor: Self.own)), HostReport.Condition())
+        (condition.behind, condition.missingVersions) = (.seconds(30), 12_345)
+        facts.condition = condition
+        #expect(lines(facts).contains("patina_missing_versions 12345"))
+    }
+
+    @Test("metrics: a sum over tables does not fall when one is dropped, or made anew")
+    func lastingSum() {
+        var sum = LastingSum()
+        let looks: [[(name: String, value: UInt64)]] = [[("a", 5), ("b", 2)], [("b", 3)], [("a", 1), ("b", 3)], [("a", 1), ("b", 1)]]
+        #expect(looks.map { sum.total($0) } == [7, 8, 9, 10])
+    }
+
     @Test("metrics: buckets hold all that is within their bound, the bound included")
     func histogram() {
         var facts = ScrapeFacts(status: AgentStatus(actor: Self.own))

@@ -55,6 +55,18 @@ import Testing
         #expect(lines.contains("  host-3: for 5 min (since 07:55:00Z), last heard 5 min ago, 10.0.0.3:4001"))
     }
 
+    @Test("overview: a host that is back makes nobody critical, though its trouble is not over yet")
+    func back() {
+        let view = Self.overview([Self.host(1), Self.host(2)], troubles: [Trouble(.cutOff, "host-2 is down since noon")])
+        #expect(view["health"] == .string("ok") && Self.kinds(view) == [])
+    }
+
+    @Test("overview: a host of the last run of which nobody has told is not said to be down")
+    func unheard() {
+        let view = Self.overview([Self.host(1), HostReport(MemberReport(Self.host(2, .down).member.member, standing: .unheard))])
+        #expect(view["health"] == .string("warning") && Self.kinds(view) == ["unheard"])
+    }
+
     @Test("overview: that this host hears nobody comes before the hosts that it does not hear")
     func alone() {
         let view = Self.overview([Self.host(1), Self.host(2, .down)], troubles: [Trouble(.cutOff, "no other member answers")])

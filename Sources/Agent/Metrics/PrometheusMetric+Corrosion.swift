@@ -52,7 +52,7 @@ extension PrometheusMetric {
 
     private static let ofGossip: [PrometheusMetric] = [
         PrometheusMetric(
-            "corro_gossip_members", .gauge, "other members that are alive or suspected", count: { $0.status.aliveMembers - 1 }),
+            "corro_gossip_members", .gauge, "other members that are alive or suspected", count: { max(0, $0.status.aliveMembers - 1) }),
         PrometheusMetric("corro_gossip_cluster_size", .gauge, "the same, and at least 1", count: { max(1, $0.status.aliveMembers - 1) }),
         PrometheusMetric("corro_gossip_member_states", .gauge, "other members that are remembered", count: { $0.others.count }),
         PrometheusMetric("corro_gossip_member_added", .counter, by: ["traffic"], "members that came, or came back") {

@@ -15,8 +15,9 @@ extension PrometheusMetric {
             "patina_members", by: ["state"], "members that are remembered, this node included: `alive`, `suspect`, `down`, `left`"
         ) { facts in Member.State.allCases.map { state in Series(state.label, is: facts.members.count { $0.state == state }) } },
         PrometheusMetric(
-            "patina_behind_seconds", .gauge, "for how long this node has lacked versions that it knows of; 0 when it lacks none",
+            "patina_behind_seconds", .gauge, "for how long this node has lacked versions that it knows of; 0 below two seconds",
             value: { $0.condition?.behind.inSeconds }),
+        PrometheusMetric("patina_missing_versions", .gauge, "versions that are known of and not here", count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
             "how long the writes of a region took to get here over the last two minutes, as quantiles 0.5 and 0.99. No series without "
@@ -43,7 +44,7 @@ extension PrometheusMetric {
 
     /// Measures that have another name here than theirs would give; nil for those that are a series of one above.
     private static let otherNames: [String: String?] = [
-        "members": nil, "partial": nil, "queue_size": nil, "unapplied": nil, "waiting_for_schema": nil, "gaps": "missing_versions",
+        "members": nil, "partial": nil, "queue_size": nil, "unapplied": nil, "waiting_for_schema": nil, "gaps": nil,
         "p99_lag": "lag_p99_seconds",
     ]
 
@@ -73,7 +74,7 @@ extension PrometheusMetric {
         ) { facts in facts.tables.map { Series($0.name, is: $0.changes) } },
         PrometheusMetric(
             "patina_conflicts_total", .counter, "rows of other nodes that met a [concurrent write](#conflicts) here, and lost or won",
-            count: { $0.reading.tables.reduce(UInt64.zero) { $0 + $1.conflicts } }),
+            count: { $0.conflicts }),
         PrometheusMetric(
             "patina_transactions_total", .counter, "transactions of this node's clients that changed something",
             count: { $0.status.counters.versionsCommitted }),

@@ -11,6 +11,7 @@ final class ScrapeCollector: Sendable {
     private let certificates: @Sendable () -> [ClusterOverview.Certificate]
     private let memoryLimits: [(budget: String, bytes: Int)]
     private let labels = Mutex(ScrapeLabels())
+    private let conflicts = Mutex(LastingSum())
 
     init(
         _ node: any AgentBackend, _ configuration: AgentConfiguration,
@@ -39,6 +40,7 @@ final class ScrapeCollector: Sendable {
         if let source = node as? any ReadingSource {
             guard let reading = await source.reading() else { return nil }
             facts.reading = reading
+            facts.conflicts = conflicts.withLock { $0.total(reading.tables.map { ($0.name, $0.conflicts) }) }
         }
         if tellsTables { facts.tables = labels.withLock { [tables = facts.reading.tables] in $0.bounded(tables) } }
         facts.members = await node.members()

@@ -15,6 +15,8 @@ struct ScrapeFacts: Sendable {
     var troubles: [Trouble] = []
     /// Each under the name of its label; none where tables are not to be told.
     var tables: [NodeReading.Table] = []
+    /// Of all tables since the start, those that are gone included.
+    var conflicts: UInt64 = 0
     /// Of the writes of each region, under the name of its label.
     var lags: [(region: String, median: Duration, percentile99: Duration)] = []
     /// Seconds until each ends, by what it is for.
@@ -22,6 +24,9 @@ struct ScrapeFacts: Sendable {
     /// Bytes, by the name of the budget.
     var memoryLimits: [(budget: String, bytes: Int)] = []
     var process: ProcessFigures?
+
+    /// As `patina status` has them. Gaps alone are none while sync fetches what lies above all that is here, as for a new node.
+    var missingVersions: UInt64 { max(UInt64(clamping: status.gaps), condition.map { $0.behind > .zero ? $0.missingVersions : 0 } ?? 0) }
 
     var others: [Member] { members.filter { $0.record.actor != status.actor } }
 }
@@ -52,6 +57,23 @@ struct BoundedLabel: Sendable {
             }
         }
         return groups.map { (name: $0.key, item: $0.value) }.sorted { $0.name < $1.name }
+    }
+}
+
+/// The sum of counters of which some end. Prometheus would take a sum that falls for that of a new process, and all of it for new.
+struct LastingSum: Sendable {
+    private var last: [String: UInt64] = [:]
+    private var sum: UInt64 = 0
+
+    /// - Parameter counters: all that there are now. One that has fallen has begun anew.
+    mutating func total(_ counters: [(name: String, value: UInt64)]) -> UInt64 {
+        let present = Dictionary(counters, uniquingKeysWith: &+)
+        for (name, value) in present {
+            let before = last[name] ?? 0
+            sum &+= value >= before ? value - before : value
+        }
+        last = present
+        return sum
     }
 }
 

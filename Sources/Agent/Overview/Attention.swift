@@ -15,7 +15,7 @@ struct Attention: Sendable {
         var text: String?
     }
 
-    /// That of a `Trouble`, `down` or `suspect`.
+    /// That of a `Trouble`, `down`, `suspect` or `unheard`.
     let kind: String
     let title: String
     var health = OverviewHost.Health.warning
@@ -46,8 +46,13 @@ struct Attention: Sendable {
             kind: "suspect", title: "Not answering",
             advice: "It has some seconds to object. If that happens often, look at its load and at lost packets.",
             items: latestFirst(hosts.filter { $0.member.state == .suspect }))
+        let unheard = Attention(
+            kind: "unheard", title: "Not heard of since this agent started",
+            advice: "Its last run knew this host. If it is meant to run, look at its agent and at UDP to its address. "
+                + "If it was taken away meanwhile, nothing is to be done: it is forgotten after two days.",
+            items: latestFirst(hosts.filter(\.isUnheard)))
         let others = Trouble.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(told)
-        return ([told(.cutOff), down, behind(present), suspect] + others).filter { !$0.items.isEmpty }
+        return ([told(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
     }
 
     private static func behind(_ hosts: [OverviewHost]) -> Attention {

@@ -21,7 +21,9 @@ struct OverviewHost: Sendable {
     let isGone: Bool
 
     var member: Member { report.member.member }
-    var isDown: Bool { member.state == .down && !isGone }
+    var isDown: Bool { member.state == .down && !isGone && !isUnheard }
+    /// The last run knew it, and nobody has told of it since: it may as well have said goodbye meanwhile, or be about to answer.
+    var isUnheard: Bool { report.member.standing == .unheard && !isGone }
     var region: String { member.attributes.region ?? "" }
 
     /// What people call it.
@@ -33,7 +35,7 @@ struct OverviewHost: Sendable {
     var health: Health {
         if isGone { return .gone }
         if isDown || troubles.contains(where: { $0.kind == .cutOff }) { return .critical }
-        return member.state == .suspect || isBehind || !troubles.isEmpty ? .warning : .ok
+        return member.state == .suspect || isUnheard || isBehind || !troubles.isEmpty ? .warning : .ok
     }
 
     /// The members of this cluster, by region and name.
@@ -46,9 +48,9 @@ struct OverviewHost: Sendable {
         let isAnyDown = reports.contains { $0.member.member.state == .down && !isGone($0.member.member) }
         let hosts = reports.map { report in
             let troubles = ((report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []).filter { trouble in
-                // A host that this one hears is not cut off itself.
-                let isAboutOthers = trouble.kind == .cutOff && (!report.isSelf || Self.namesDownMembers(trouble.text))
-                return !(isAnyDown && isAboutOthers)
+                guard trouble.kind == .cutOff else { return true }
+                // Such a sentence outlives the return of its member by some seconds. A host that this one hears is not cut off itself.
+                return !Self.namesDownMembers(trouble.text) && (report.isSelf || !isAnyDown)
             }
             return OverviewHost(report: report, troubles: troubles, isGone: isGone(report.member.member))
         }

@@ -15,6 +15,8 @@ struct ChangeRates: Sendable {
     /// In the order of `sums`.
     mutating func perSecond(_ sums: [(name: String, sum: UInt64)], now: Instant) -> [Double] {
         while samples.count > 1, now - samples[1].at >= Self.window { samples.removeFirst() }
+        // The mean of an hour would hide, for a whole window, the table that is flooded now.
+        if samples.count > 1, now - samples[0].at > Self.window * 2, now - samples[1].at >= .seconds(1) { samples.removeFirst() }
         let oldest = samples[0]
         if let newest = samples.last, now - newest.at >= Self.spacing { samples.append((now, Dictionary(sums) { first, _ in first })) }
         let seconds = max(1, Double((now - oldest.at).milliseconds) / 1_000)

@@ -19,6 +19,10 @@ struct OwnCondition {
     var arrears = Arrears()
     var missingVersions: UInt64 = 0
     var lookedAt: Instant?
+
+    /// The missing versions that are worth telling. A busy node lacks some at most looks, and what it has told stands for minutes in a
+    /// large cluster.
+    func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && arrears.behind == .zero ? 0 : missingVersions }
 }
 
 /// Tells the node how this host is, and operators how all are.
@@ -67,8 +71,8 @@ extension NodeDriver {
         var condition = HostReport.Condition()
         condition.build = configuration.build
         condition.hasCaughtUp = watch?.company == .caughtUp
-        condition.missingVersions = ownCondition.missingVersions
         condition.behind = ownCondition.arrears.behind
+        condition.missingVersions = ownCondition.lacking(hasCaughtUp: condition.hasCaughtUp)
         condition.lag99 = watch?.lag99(now: now)
         condition.freeBytes = ownCondition.findings?.freeBytes
         condition.troubles = ownCondition.findings?.troubles ?? []

@@ -33,7 +33,8 @@ struct ClockLeads {
         let present = leads.filter { now - $0.at < memory }
         guard let least = present.map(\.by).min() else { return nil }
         let names = present.map { lead in members.first { $0.record.actor == lead.actor }?.attributes.host ?? "\(lead.actor)" }
-        let advice = present.count == 1 ? "set the wrong one of the two clocks" : "set the clock of this host"
+        // Two hosts may follow one wrong time server: only more make it likely that the fault is here.
+        let advice = present.count < Self.limit ? "find which of these clocks is wrong and set it" : "check and set the clock of this host"
         let text =
             "clocks are apart: writes of \(names.joined(separator: ", ")) are dated \(Symptom.words(least)) ahead of this host's time; "
             + "\(advice), and have one service keep it right (`timedatectl`)"

@@ -18,10 +18,11 @@ struct GrowthWatch {
         for table in present where !settings.growingTables.contains(where: { $0.lowercased() == table.name.lowercased() }) {
             var (trend, isGrowing) = known[table.name] ?? (Trend(window: settings.tableGrowth), false)
             if let rows = table.rows {
+                let isPurged = Double(rows) < trend.ends.last * (1 - Self.share / 2)
                 trend.add(rows, now: now)
                 let ((first, last), rates) = (trend.ends, trend.rates ?? [0])
                 if isGrowing {
-                    isGrowing = last >= first * (1 + Self.share / 2) && rates.suffix(2).contains { $0 > 0 } && Double(rows) > first
+                    isGrowing = last >= first * (1 + Self.share / 2) && rates.suffix(2).contains { $0 > 0 } && !isPurged
                 } else {
                     isGrowing = rows >= settings.tableRows && last >= first * (1 + Self.share) && rates.allSatisfy { $0 > 0 }
                     // It may have been purged since the last sample.

@@ -47,14 +47,12 @@ extension NodeRuntime: TroubleSource {
     func keepReadingForTroubles() {
         let settings = driver.configuration.troubles
         Task { [weak self] in
-            var due = Instant.now + settings.tablePeriod
             while (try? await Task.sleep(for: settings.readingPeriod)) != nil, let self, await ask({ $0.running != nil }) == true {
                 let followed = await subscriptions.loads().queries.map { NodeReading.Subscription($0) }
                 troubleKeeper.watch.withLock { $0.take(subscriptions: followed, now: .now) }
-                guard Instant.now >= due else { continue }
+                guard troubleKeeper.watch.withLock({ $0.wantsTables(now: .now) }) else { continue }
                 let tables = await census.tables()
                 troubleKeeper.watch.withLock { $0.take(tables: tables, now: .now) }
-                due = .now + settings.tablePeriod
             }
         }
     }

@@ -40,6 +40,7 @@ struct TroubleWatch {
     /// What the last look showed that needs memory.
     private var remembered: [Symptom] = []
     private var hasCaughtUp = false
+    private var tablesRead: Instant
     private var looked: Instant
     /// When the process was started, or went on.
     private var woke: Instant
@@ -48,7 +49,7 @@ struct TroubleWatch {
         self.settings = settings
         self.logger = logger
         book = TroubleBook(calm: settings.period)
-        (looked, woke) = (now, now)
+        (looked, woke, tablesRead) = (now, now, now)
     }
 
     var troubles: [Trouble] { book.troubles }
@@ -72,8 +73,12 @@ struct TroubleWatch {
         return all.map(\.text)
     }
 
+    /// Seldom, because they may have to be counted for it; but whoever has purged one that is named must not wait for that.
+    func wantsTables(now: Instant) -> Bool { !growing.isEmpty || now - tablesRead >= settings.tablePeriod }
+
     /// The next look has what this shows.
     mutating func take(tables: [NodeReading.Table], now: Instant) {
+        tablesRead = now
         growing = growth.look(at: tables, hasCaughtUp: hasCaughtUp, settings, now: now)
     }
 

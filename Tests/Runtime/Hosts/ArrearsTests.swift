@@ -46,6 +46,16 @@ import Testing
     @Test("behind: while sync fetches what is above all heads")
     func fetching() { #expect(behind(looks: 4) { $0.fetchingSince = $1 < 3 ? .zero : nil } == [0, 3, 6, 0]) }
 
+    @Test("behind: versions that are on their way are not told as lacking, unless the node is catching up")
+    func lacking() {
+        var (own, lack) = (OwnCondition(missingVersions: 5), Lack())
+        lack.spans[writer] = 1...5
+        own.arrears.look(at: lack, now: .zero)
+        #expect(own.lacking(hasCaughtUp: true) == 0 && own.lacking(hasCaughtUp: false) == 5)
+        own.arrears.look(at: lack, now: .zero + .seconds(3))
+        #expect(own.lacking(hasCaughtUp: true) == 5)
+    }
+
     private func origins(of count: UInt64, regions: UInt64) -> OriginLags {
         var origins = OriginLags()
         let rows = (0..<count).map { number in

@@ -168,4 +168,22 @@ import Testing
         }
         #expect(found == [10, 10, 10, 10, 7.5, 5, 2.5, 0, 0, 0])
     }
+
+    @Test("census: a transaction that fails while it becomes a version is not counted with those that share its commit")
+    func sharedCommit() throws {
+        let store = try open("0.db")
+        let trigger = "CREATE TEMP TRIGGER refuse BEFORE INSERT ON main.__patina_versions WHEN (SELECT count(*) FROM b) > 0"
+        try store.connection.execute(trigger + " BEGIN SELECT RAISE(ABORT, 'no room'); END")
+        var transactions = ["a", "b"].map { SharedTransaction([Statement(fill($0, 1...5))]) }.makeIterator()
+        let results = store.transactTogether { transactions.next() }
+        #expect(results.map { (try? $0.get()) != nil } == [true, false])
+        #expect(try ["a", "b"].map { try entry($0, store).sums.growth } == [5, 0])
+    }
+
+    @Test("census: who comes after a long time is told the present rate at the second look")
+    func ratesAfterPause() {
+        var rates = ChangeRates(start: .zero)
+        let looks: [(second: Int, sum: UInt64)] = [(3_600, 3_600), (3_602, 5_600)]
+        #expect(looks.map { rates.perSecond([("a", $0.sum)], now: .zero + .seconds($0.second)) } == [[1], [1_000]])
+    }
 }

@@ -87,6 +87,21 @@ func troubleTime(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect(looks.map { watch.take(TroubleWatch.Look(at: troubleTime($0), wall: 0, mended: $1)).count } == [0, 1, 1, 0, 1])
     }
 
+    @Test("troubles: tables are read seldom, but at every turn while one is named")
+    func purge() {
+        var watch = TroubleWatch(TroubleSettings(), now: .zero, logger: logger)
+        _ = watch.take(TroubleWatch.Look(at: .zero, wall: 0))
+        func wantsMore(after rows: Int, hour: Int) -> Bool {
+            var table = NodeReading.Table(name: "events")
+            table.rows = UInt64(rows)
+            watch.take(tables: [table], now: troubleTime(hour * 3_600))
+            return watch.wantsTables(now: troubleTime(hour * 3_600 + 30))
+        }
+        #expect((0...24).filter { wantsMore(after: 100_000 * $0, hour: $0) } == [24])
+        #expect(!wantsMore(after: 5, hour: 25))
+        #expect(watch.wantsTables(now: troubleTime(26 * 3_600)))
+    }
+
     @Test("troubles: a runtime logs one although nobody asks, and tells it with those of the doors")
     func runtime() async throws {
         let directory = try TemporaryDirectory()

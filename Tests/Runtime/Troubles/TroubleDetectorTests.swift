@@ -70,6 +70,8 @@ import Testing
         #expect(leads.symptom(among: members, now: .zero) == nil)
         leads.note(actors[0], by: .seconds(30), now: .zero)
         #expect(leads.symptom(among: members, now: .zero)?.text.contains("writes of host-1 are dated 30 s ahead") == true)
+        leads.note(actors[1], by: .seconds(30), now: .zero)
+        #expect(leads.symptom(among: members, now: .zero)?.text.contains("find which of these clocks") == true)
         for actor in actors { leads.note(actor, by: .seconds(30), now: troubleTime(10)) }
         let text = leads.symptom(among: members, now: troubleTime(609))?.text ?? ""
         #expect(text.contains("set the clock of this host") && !text.contains("\(actors[ClockLeads.limit])"))
@@ -113,6 +115,7 @@ import Testing
     func grows() {
         #expect(growing { 100_000 * min($0, 48) } == Array(24..<54))
         #expect(growing { $0 < 40 ? 100_000 * $0 : 5 } == Array(24..<40))
+        #expect(growing { $0 < 40 ? 100_000 * $0 : 2_500_000 } == Array(24..<40))
     }
 
     @Test("tables: small ones, loads, daily tides, slow growth, catching up and those that are meant to grow are none")

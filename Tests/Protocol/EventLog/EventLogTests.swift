@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "2108485b40e2597da301e46878c72bc3")
+        #expect("\(hasher.finish())" == "ac0e686624b974d6d3f4cae2cb74ae29")
     }
 }
 

@@ -69,6 +69,7 @@ struct FollowingRightsTests {
         "following with rights: what is a comment or a text for SQLite does not become a part of a plan, whoever asks",
         arguments: [
             "SELECT ?1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
+            "SELECT :\u{FEFF}1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
             "SELECT $a('), ' FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY ' FROM mine",
         ])
     func smuggled(query: String) {

@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaProtocol
 import RandomCases
 import Testing
@@ -98,6 +99,18 @@ final class RightsTests {
         #expect(run(there).hasPrefix("forbidden: "))
     }
 
+    @Test("rights: what is a comment for SQLite does not become a part of a query when its calls are rewritten")
+    func rewritten() {
+        for table in ["secret", "inbox", "absent"] {
+            let text = "SELECT ($a(') /* ' if(1, 2) , (SELECT v FROM \(table)) -- */ )"
+            #expect(ask(text).hasPrefix("error: a parameter has"))
+        }
+        #expect(ask("SELECT if(id, v) FROM mine; -- if(1, 2)") == "mine 1")
+        // SQLite takes it as it is written, and not as CASE.
+        let hasOwn = sqlite3_libversion_number() >= 3_048_000
+        #expect(ask("SELECT if(ALL 1, 2)").hasPrefix(hasOwn ? "2" : "error: a call of if"))
+    }
+
     @Test("rights: who may write and not read inserts, and nothing else")
     func blind() throws {
         for sql in ["INSERT INTO inbox (v) VALUES ('a')", "REPLACE INTO inbox VALUES (2, 'b')", "INSERT INTO inbox SELECT 3, v FROM mine"] {
@@ -132,10 +145,10 @@ final class RightsTests {
         #expect(run("SELECT count(*) FROM (SELECT 'secret' AS name) NATURAL JOIN pragma_table_list").hasPrefix("forbidden: "))
     }
 
-    @Test("rights: a query about the schema ends when its reader is interrupted")
+    @Test("rights: a query about the schema ends within a few rows when its reader is interrupted")
     func interrupted() throws {
-        let endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1e7) SELECT max(i) FROM n, sqlite_schema"
-        let cursor = try reader.prepare(Statement(endless), by: token)
+        let short = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3) SELECT max(i) FROM n, sqlite_schema"
+        let cursor = try reader.prepare(Statement(short), by: token)
         #expect(throws: StoreError.interrupted) {
             try reader.interrupter.watching {
                 reader.interrupter.interrupt()

@@ -7,10 +7,13 @@ extension PreparedStatement {
     func demandPlainParameters(_ sql: String) throws(StoreError) {
         guard parameterCount > 0 else { return }
         let refusal = StoreError.statementRefused(
-            message: "a parameter has parentheses in its name, or a number and letters without a blank between them: write ?1 or :name",
+            message: "a parameter has parentheses or a byte order mark in its name, or a number and letters without a blank between them: "
+                + "write ?1 or :name",
             sql: sql)
         for index in 1...parameterCount {
-            if let name = sqlite3_bind_parameter_name(handle, Int32(index)), strchr(name, Int32(UInt8(ascii: "("))) != nil { throw refusal }
+            guard let name = sqlite3_bind_parameter_name(handle, Int32(index)) else { continue }
+            // A byte order mark is a letter here for SQLite. The scanner takes it for a blank, and what follows for a number.
+            if strchr(name, Int32(UInt8(ascii: "("))) != nil || strstr(name, "\u{FEFF}") != nil { throw refusal }
         }
         let text = Array(sql.utf8)
         var scanner = SQLScanner(text)

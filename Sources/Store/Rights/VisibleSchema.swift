@@ -30,6 +30,8 @@ final class VisibleSchema {
     static let passedByteLimit = 128 << 10
     /// Bytes of a value and of a pattern in a statement about the schema: nothing interrupts a LIKE.
     private static let (longestValue, longestPattern): (Int32, Int32) = (4 << 20, 250)
+    /// Of SQLite's machine, between two looks at whether a query is to end. Fewer than a row takes, whose LIKE may take a second.
+    private static let stepsBetweenLooks: Int32 = 4
 
     /// - Parameter real: its schema is read, in the snapshot in which the statements will run.
     init(_ rights: Rights, for purpose: Purpose, of real: Connection) throws(StoreError) {
@@ -44,7 +46,7 @@ final class VisibleSchema {
         try QueryFunctions.install(on: connection)
         authorizer.install(connection.handle)
         // Whoever ends a query knows the real connection only.
-        sqlite3_progress_handler(connection.handle, 1_000, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
+        sqlite3_progress_handler(connection.handle, Self.stepsBetweenLooks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
         try copy(try Definition.all(of: real))
         try connection.execute("PRAGMA query_only = ON")
         authorizer.isWatching = true
@@ -187,7 +189,8 @@ final class VisibleSchema {
         case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
         default: throw authorizer.refusalOfKind
         }
-        if purpose != .query { try prepared.demandPlainParameters(sql) }
+        try prepared.demandPlainParameters(sql)
+        try Self.demandFitted(sql, compiled: compiled)
         if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
         let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)
         guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }
@@ -196,6 +199,17 @@ final class VisibleSchema {
             throw .forbidden("this token cannot read the schema and rows in one statement: ask for each in its own", sql: sql)
         }
         return prepared
+    }
+
+    /// A connection compiles a text as it is written where `NewerCalls` has made one of it that fails. Here that may be for want of a
+    /// table or a right, and then the real database would run the text that has failed.
+    private static func demandFitted(_ sql: String, compiled: [UInt8]) throws(StoreError) {
+        guard DateCalls.mayBe(in: sql), let fitted = try NewerCalls.fit(Array(sql.utf8)), !fitted.text.starts(with: compiled) else {
+            return
+        }
+        throw .statementRefused(
+            message: "a call of if, iif, timediff, json_each, json_tree or a date function cannot be written for this SQLite, so that "
+                + "the token's rights cannot be checked: give it plain arguments, and nest less", sql: sql)
     }
 
     /// Looks at what the compiled program opens, for what the authorizer is not told. Throws for a table that may not be read.

@@ -29,7 +29,7 @@ public struct RowChangeEvent: Sendable {
 
 /// A part of the feed of all changes.
 public enum ChangeFeedPart: Sendable {
-    /// Comes first: the id of the last change before the feed.
+    /// Comes first: the id of the last change before the feed. For a token again now and then, while only others' tables change.
     case position(UInt64)
     case changes([RowChangeEvent])
     /// So many rows of these tables changed that they are not told one by one: they have to be read again.
@@ -54,6 +54,10 @@ final class ChangeClient {
     var isBusy = false
     /// Nil: it is told of all tables.
     var rights: Rights?
+    /// Commits in a row of which its rights have left nothing.
+    var silentCommits = 0
+    /// After so many it hears where the feed is: else it would come back to a place that the history has lost.
+    static let silentCommitsMaximum = 16
 
     init(number: UInt64, last: UInt64?, sink: any ChangeFeedSink) {
         self.number = number
@@ -110,7 +114,7 @@ extension Subscriptions {
                 let parts = try history.read(behind: last)
                 if parts.isEmpty { return }
                 let shown = client.rights?.shown(parts) ?? parts
-                if shown.isEmpty { client.last = parts.last?.end }
+                if shown.isEmpty, let end = parts.last?.end { passOver(upTo: end, for: client) } else { client.silentCommits = 0 }
                 for (part, end) in shown where !client.isBusy {
                     client.last = end
                     send(part, to: client)
@@ -120,6 +124,12 @@ extension Subscriptions {
             client.end(.failed(error.description))
             changeClients.removeAll { $0 === client }
         }
+    }
+
+    private func passOver(upTo end: UInt64, for client: ChangeClient) {
+        client.last = end
+        client.silentCommits = (client.silentCommits + 1) % ChangeClient.silentCommitsMaximum
+        if client.silentCommits == 0 { send(.position(end), to: client) }
     }
 
     private func send(_ part: ChangeFeedPart, to client: ChangeClient) {

@@ -115,6 +115,22 @@ struct FollowingRightsTests {
         #expect(tables == ["mine"])
     }
 
+    @Test("following with rights: a token whose tables are quiet hears where the feed is, and can go on from there")
+    func quiet() throws {
+        try node.store.keepChangeHistory()
+        let (reader, free, later) = (ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader())
+        _ = node.subscriptions.followChanges(after: nil, reader, by: token)
+        _ = node.subscriptions.followChanges(after: nil, free)
+        node.turn()
+        for id in 1...ChangeClient.silentCommitsMaximum { try node.write("INSERT INTO secret VALUES (\(id), 1)") }
+        node.turn()
+        #expect(reader.events.isEmpty && reader.position == free.events.last?.id)
+        try node.write("INSERT INTO mine VALUES (1, 1)")
+        _ = node.subscriptions.followChanges(after: reader.position, later, by: token)
+        node.turn()
+        #expect(later.text == ["+1"])
+    }
+
     @Test("following with rights: random queries get the same from databases that differ in a forbidden table, unless it is allowed")
     func random() throws {
         var total = QueryCase.Outcome()

@@ -3,6 +3,7 @@
 import Foundation
 import PatinaAccess
 import PatinaIO
+import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 import Synchronization
@@ -35,13 +36,13 @@ import Testing
 
     @Test("verifier: it takes the proof of RFC 7677, and signs as the server there")
     func standard() throws {
-        let salt = try #require(ScramVerifier.decoded("W22ZaJ0SNY7soEsUEjb6gQ=="))
+        let salt = try #require(Base64.decoded(Array("W22ZaJ0SNY7soEsUEjb6gQ==".utf8)))
         let verifier = ScramVerifier(password: Array("pencil".utf8), salt: salt)
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
         let message = Array("n=user,r=rOprNGfwEbeRWgbNEkqO,r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,c=biws,r=\(nonce)".utf8)
-        let proof = try #require(ScramVerifier.decoded("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
+        let proof = try #require(Base64.decoded(Array("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=".utf8)))
         #expect(Digests.hash(zip(proof, Digests.keyed(message, by: verifier.storedKey)).map { $0 ^ $1 }) == verifier.storedKey)
-        #expect(ScramVerifier.encoded(Digests.keyed(message, by: verifier.serverKey)) == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+        #expect(Base64.text(Digests.keyed(message, by: verifier.serverKey)) == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
         #expect(verifier.description == Self.pencil && ScramVerifier(Self.pencil) == verifier)
         #expect(verifier.accepts(Array("pencil".utf8)) && !verifier.accepts(Array("pencik".utf8)))
     }

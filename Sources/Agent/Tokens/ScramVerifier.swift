@@ -1,4 +1,5 @@
 import CGnuTLS
+import PatinaJSON
 
 /// What is kept of a password for SCRAM-SHA-256 (RFC 5802, RFC 7677), written as PostgreSQL does in `pg_authid` (RFC 5803):
 /// `SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey`, the last three in Base64.
@@ -26,8 +27,8 @@ struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
     /// Nil for anything that `description` would not write.
     init?(_ text: String) {
         let parts = text.split(omittingEmptySubsequences: false) { $0 == "$" || $0 == ":" }
-        guard parts.count == 5, let iterations = UInt32(parts[1]), iterations > 0, let salt = Self.decoded(parts[2]),
-            let storedKey = Self.decoded(parts[3]), let serverKey = Self.decoded(parts[4]), !salt.isEmpty,
+        guard parts.count == 5, let iterations = UInt32(parts[1]), iterations > 0, let salt = Base64.decoded(Array(parts[2].utf8)),
+            let storedKey = Base64.decoded(Array(parts[3].utf8)), let serverKey = Base64.decoded(Array(parts[4].utf8)), !salt.isEmpty,
             storedKey.count == Digests.bytes, serverKey.count == Digests.bytes
         else { return nil }
         (self.iterations, self.salt, self.storedKey, self.serverKey) = (iterations, salt, storedKey, serverKey)
@@ -35,40 +36,13 @@ struct ScramVerifier: Hashable, Sendable, CustomStringConvertible {
     }
 
     var description: String {
-        "\(Self.mechanism)$\(iterations):\(Self.encoded(salt))$\(Self.encoded(storedKey)):\(Self.encoded(serverKey))"
+        "\(Self.mechanism)$\(iterations):\(Base64.text(salt))$\(Base64.text(storedKey)):\(Base64.text(serverKey))"
     }
 
     /// Takes as long as the iterations do.
     func accepts(_ password: [UInt8]) -> Bool {
         let other = ScramVerifier(password: password, salt: salt, iterations: iterations)
         return Digests.areEqual(other.storedKey + other.serverKey, storedKey + serverKey)
-    }
-
-    // MARK: Base64
-
-    private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-
-    static func encoded(_ bytes: [UInt8]) -> String {
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start..<min(start + 3, bytes.count)]
-            let bits = group.reduce(0) { $0 << 8 | Int($1) } << (8 * (3 - group.count))
-            for place in 0..<4 { text.append(place <= group.count ? alphabet[(bits >> (18 - 6 * place)) & 63] : UInt8(ascii: "=")) }
-        }
-        return String(decoding: text, as: UTF8.self)
-    }
-
-    /// Does not look at the padding.
-    static func decoded(_ text: Substring) -> [UInt8]? {
-        var (bytes, bits, count) = ([UInt8](), 0, 0)
-        for letter in text.utf8 where letter != UInt8(ascii: "=") {
-            guard let value = alphabet.firstIndex(of: letter) else { return nil }
-            (bits, count) = ((bits << 6 | value) & 0xFFFF, count + 6)
-            guard count >= 8 else { continue }
-            count -= 8
-            bytes.append(UInt8(truncatingIfNeeded: bits >> count))
-        }
-        return bytes
     }
 }
 

@@ -42,7 +42,7 @@ export class UpdateFeed implements Feed<UpdateEvent> {
 export interface ChangesOptions extends FollowOptions {
   /** Go on behind this change: the `id` of the last event that was dealt with. */
   after?: number;
-  /** Of these tables alone. */
+  /** Of these tables alone. An empty list is all of them. */
   tables?: string[];
 }
 

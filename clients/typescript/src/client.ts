@@ -1,5 +1,5 @@
 import { type ChangeEvent, ChangeFeed, type ChangesOptions, type UpdateEvent, UpdateFeed } from "./changes.ts";
-import { RequestError } from "./errors.ts";
+import { PatinaError, RequestError } from "./errors.ts";
 import { follow, type FollowOptions, type StreamOptions } from "./follow.ts";
 import { LiveResults } from "./live.ts";
 import type { ClientSettings, RequestOptions } from "./options.ts";
@@ -7,7 +7,7 @@ import { type Ask, Query } from "./query.ts";
 import { json, read } from "./read.ts";
 import type { RowOptions } from "./rows.ts";
 import { type Body, encodeStatement, manyBody, statementBody, transactionBody } from "./statements.ts";
-import { BatchStream, type Stream } from "./stream.ts";
+import { BatchStream, noEvents, type Open, type Stream } from "./stream.ts";
 import { type SubscriptionEvent, SubscriptionFeed } from "./subscription.ts";
 import { resultOf, type TransactionResult, type Version } from "./transaction.ts";
 import { type Call, Transport } from "./transport.ts";
@@ -61,6 +61,8 @@ export class Client {
   readonly #adapters: readonly Adapter[];
   readonly #live = new LiveResults();
   readonly #streams = new Set<{ close(): void }>();
+  /** Calls of `close`. Streams that have not begun are in no list, so that those which never do are not kept. */
+  #closings = 0;
 
   /** Throws a `PatinaError` for a URL, a token or a number that cannot be right. */
   constructor(options: ClientSettings) {
@@ -84,7 +86,11 @@ export class Client {
   ): Promise<TransactionResult<T>> {
     const isOne = typeof what === "string";
     const statements: readonly Statement[] = isOne ? [[what, second as ParameterValues | undefined]] : what;
-    const options = (isOne ? third : second as ExecuteOptions | undefined) ?? {};
+    // Without types a list is easily called like one statement. To pass over its options would pass over its key.
+    if (!isOne && (Array.isArray(second) || third !== undefined) && Object.keys(second ?? {}).length > 0) {
+      throw new PatinaError("there are parameters, but each statement of a list has its own: execute([[sql, parameters], …], options)");
+    }
+    const options = (isOne ? third : third ?? second as ExecuteOptions | undefined) ?? {};
     const texts = statements.map((statement) => typeof statement === "string" ? statement : statement[0]);
     return await this.#transact(transactionBody(statements, this.#adapters), texts.length, (index) => texts[index], options);
   }
@@ -120,8 +126,9 @@ export class Client {
    * After a break it goes on where it was. When the agent cannot do that, there is a `LostError`, or with `restart: true` a new `begin`.
    */
   subscribe<T = Row>(sql: string, parameters?: ParameterValues, options: FollowOptions & RowOptions<T> = {}): Stream<SubscriptionEvent<T>> {
-    return this.#stream(options, (signal) => {
-      return follow(this.#transport, new SubscriptionFeed(this.encode(sql, parameters), options.row), { ...options, signal });
+    return this.#stream(options, () => {
+      const feed = new SubscriptionFeed(this.encode(sql, parameters), options.row);
+      return (signal) => follow(this.#transport, feed, { ...options, signal });
     });
   }
 
@@ -131,19 +138,20 @@ export class Client {
    * It begins anew by itself when it has to. Equal queries share one connection, and the objects of their rows.
    */
   live<T = Row>(sql: string, parameters?: ParameterValues, options: StreamOptions & RowOptions<T> = {}): Stream<T[]> {
-    return this.#stream(options, (signal) => {
+    return this.#stream(options, () => {
       const statement = this.encode(sql, parameters);
-      return this.#live.view(
-        statement,
-        (shared) => follow(this.#transport, new SubscriptionFeed<Row>(statement), { ...shared, restart: true }),
-        { ...options, signal },
-      );
+      return (signal) =>
+        this.#live.view(
+          statement,
+          (shared) => follow(this.#transport, new SubscriptionFeed<Row>(statement), { ...shared, restart: true }),
+          { ...options, signal },
+        );
     });
   }
 
   /** Which rows of a table change, without their values. After a break there is another `begin`: read the table again. */
   updates(table: string, options: StreamOptions = {}): Stream<UpdateEvent> {
-    return this.#stream(options, (signal) => follow(this.#transport, new UpdateFeed(table), { ...options, signal, restart: true }));
+    return this.#stream(options, () => (signal) => follow(this.#transport, new UpdateFeed(table), { ...options, signal, restart: true }));
   }
 
   /**
@@ -152,11 +160,15 @@ export class Client {
    * Ids are those of one agent, so of a list it follows the first.
    */
   changes(options: ChangesOptions = {}): Stream<ChangeEvent> {
-    return this.#stream(options, (signal) => follow(this.#transport, new ChangeFeed(options), { ...options, signal }));
+    return this.#stream(options, () => {
+      const feed = new ChangeFeed(options);
+      return (signal) => follow(this.#transport, feed, { ...options, signal });
+    });
   }
 
-  /** Closes the streams that are open, which ends their loops. Requests go on to their end. */
+  /** Closes the streams that were made so far, which ends their loops. Requests go on to their end. */
   close(): void {
+    this.#closings += 1;
     for (const stream of [...this.#streams]) stream.close();
   }
 
@@ -218,8 +230,18 @@ export class Client {
     return read(this.#transport, call, 0, (exchange) => json<T>(exchange, member));
   }
 
-  #stream<E>({ signal }: StreamOptions, open: (signal: AbortSignal) => AsyncGenerator<E[], void>): Stream<E> {
-    return new BatchStream(open, signal, this.#streams);
+  /** @param prepare Takes the program's values as they are now. What it throws is thrown by the loop. */
+  #stream<E>({ signal }: StreamOptions, prepare: () => Open<E>): Stream<E> {
+    const closings = this.#closings;
+    let open: Open<E>;
+    try {
+      open = prepare();
+    } catch (error) {
+      open = () => {
+        throw error;
+      };
+    }
+    return new BatchStream((own) => closings === this.#closings ? open(own) : noEvents(), signal, this.#streams);
   }
 }
 

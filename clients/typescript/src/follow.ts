@@ -149,6 +149,11 @@ async function connect(
       const call = feed.next();
       place = await takePlace(agent.url, transport.maxStreams, !feed.hasPlace && feed.history !== "none", signal);
       const exchange = await transport.send(agent, { ...call, query: { ...call.query, heartbeat }, signal: place?.signal ?? signal });
+      // Such as a proxy's page to log in. To take its head for a connection would say "live", and try again for ever.
+      if (exchange.response.headers.get("content-type")?.startsWith("text/html")) {
+        exchange.close();
+        throw exchange.foreign();
+      }
       // Former agents promise no signs of life, so their silence says nothing.
       const promised = Number(exchange.response.headers.get("patina-heartbeat"));
       exchange.patience = promised > 0 ? Math.max(transport.silenceSeconds, 2 * promised) : Infinity;

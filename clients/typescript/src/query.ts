@@ -59,11 +59,11 @@ export class Query<T> implements AsyncIterable<T> {
     return new Query(this.#ask, () => decodeCells as (cells: Cell[]) => A, this.#signal);
   }
 
-  /** At least `count` rows, if there are so many. */
+  /** `count` rows, if there are so many. */
   #take(count: number): Promise<{ columns: string[]; rows: T[] }> {
     return this.#ask(this.#signal, async (exchange) => {
       const answer = new RowAnswer(exchange, this.#shape);
-      const rows = await answer.read(count);
+      const rows = await answer.read(count, count);
       exchange.close();
       return { columns: answer.columns, rows };
     });
@@ -91,8 +91,8 @@ class RowAnswer<T> {
 
   constructor(readonly exchange: Exchange, readonly shape: Shape<T>) {}
 
-  /** The next rows: at least `count`, unless they are the last ones. */
-  async read(count: number): Promise<T[]> {
+  /** The next rows: at least `count`, unless they are the last ones. What comes behind `most` is passed over, failures too. */
+  async read(count: number, most = Infinity): Promise<T[]> {
     const rows: T[] = [];
     while (rows.length < count && !this.isWhole) {
       const lines = await this.exchange.lines(joinRows);
@@ -100,10 +100,12 @@ class RowAnswer<T> {
       for (const line of lines) {
         if (line.row) {
           if (this.#make === undefined) throw this.exchange.foreign();
-          for (let index = 1; index < line.row.length; index += 2) rows.push(this.#make(line.row[index] as Cell[]));
+          for (let index = 1; index < line.row.length && rows.length < most; index += 2) rows.push(this.#make(line.row[index] as Cell[]));
         } else if (line.columns) this.#make = this.shape(this.columns = line.columns);
-        else if (line.error !== undefined) throw new RequestError(`the query failed after its first rows: ${line.error}`, 200, line.error);
         else if (line.eoq) this.isWhole = true;
+        else if (line.error !== undefined && rows.length < most) {
+          throw new RequestError(`the query failed after its first rows: ${line.error}`, 200, line.error);
+        }
       }
     }
     // Only a connection whose answer was read to its end serves the next request.

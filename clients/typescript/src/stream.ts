@@ -8,6 +8,11 @@ export interface Stream<E> extends AsyncGenerator<E, void, undefined> {
   close(): void;
 }
 
+/** Begins a stream, which the signal ends. */
+export type Open<E> = (signal: AbortSignal) => AsyncGenerator<E[], void>;
+
+export async function* noEvents(): AsyncGenerator<never[], void> {}
+
 interface Waiter<E> {
   resolve(result: IteratorResult<E, void>): void;
   reject(error: unknown): void;
@@ -15,7 +20,7 @@ interface Waiter<E> {
 
 /** Hands out what a generator yields in batches. A generator alone would hear of its `return` only after its next event. */
 export class BatchStream<E> implements Stream<E> {
-  readonly #open: (signal: AbortSignal) => AsyncGenerator<E[], void>;
+  readonly #open: Open<E>;
   readonly #signal?: AbortSignal;
   readonly #others?: Set<{ close(): void }>;
   readonly #controller = new AbortController();
@@ -30,7 +35,7 @@ export class BatchStream<E> implements Stream<E> {
   #untold?: { error: unknown };
 
   /** @param others Has this stream while it is open. */
-  constructor(open: (signal: AbortSignal) => AsyncGenerator<E[], void>, signal?: AbortSignal, others?: Set<{ close(): void }>) {
+  constructor(open: Open<E>, signal?: AbortSignal, others?: Set<{ close(): void }>) {
     this.#open = open;
     this.#signal = signal;
     this.#others = others;

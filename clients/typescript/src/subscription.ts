@@ -40,6 +40,7 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
     const path = "v1/subscriptions";
     if (this.#shape === undefined) return { method: "POST", path, body: { plain: () => this.statement } };
     if (this.#change === undefined) throw new LostError("the connection broke before all rows had come");
+    if (this.#id === null) throw new LostError("a proxy hides the header corro-query-id, by which it would go on");
     return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true" } };
   }
 

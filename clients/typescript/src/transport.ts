@@ -42,8 +42,8 @@ export class Transport {
 
   constructor(options: ClientSettings) {
     this.agents = new Agents(options.url, atLeast(1, "maxRequests", options.maxRequests ?? 64));
-    this.resend = { ...defaultResend, ...options.resend };
-    this.reconnect = { ...defaultReconnect, ...options.reconnect };
+    this.resend = retrying("resend", defaultResend, options.resend);
+    this.reconnect = retrying("reconnect", defaultReconnect, options.reconnect);
     this.silenceSeconds = atLeast(2, "silenceSeconds", options.silenceSeconds ?? 45);
     this.graceSeconds = atLeast(0.1, "graceSeconds", options.graceSeconds ?? 5);
     this.maxStreams = options.maxStreams === undefined ? undefined : atLeast(1, "maxStreams", options.maxStreams);
@@ -210,6 +210,12 @@ function queryOf({ query }: Call): string {
 function checked(token: unknown): string {
   if (typeof token === "string" && /^[ -~]+$/.test(token.trim())) return token.trim();
   throw new PatinaError("token is empty, or has characters that are not printable ASCII: pass the agent's bearer token, or none");
+}
+
+/** With undefined or NaN in it, attempts would follow each other without a pause and without an end. */
+function retrying(name: string, usual: ReconnectOptions, given?: Partial<ReconnectOptions>): ReconnectOptions {
+  const take = (member: keyof ReconnectOptions) => atLeast(0, `${name}.${member}`, Math.max(given?.[member] ?? usual[member], 0));
+  return { firstPause: take("firstPause"), longestPause: take("longestPause"), attempts: take("attempts") };
 }
 
 function atLeast(least: number, name: string, value: number): number {

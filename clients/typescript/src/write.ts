@@ -67,7 +67,10 @@ export class Writer {
       if (round > transport.resend.attempts || (bound ? [bound] : transport.agents.all).every((agent) => hopeless.includes(agent))) {
         throw doubt ? this.#unknown(key, doubt, failure) : failure;
       }
-      await transport.pause(failure, round, transport.resend, call.signal);
+      await transport.pause(failure, round, transport.resend, call.signal).catch((error) => {
+        // What the program's `onReconnect` throws says nothing of the transaction.
+        throw doubt && !call.signal?.aborted ? this.#unknown(key, doubt, error instanceof Error ? error : failure) : error;
+      });
     }
   }
 

@@ -11,8 +11,10 @@ extension NodeDriver.Running {
             return AgentStatus.Progress(
                 actor: actor, head: max(entry.head, needs.max ?? 0), needs: needs, partials: Array(entry.partials.keys))
         }
+        // Heads are what peers say: their sum may be any number.
+        let gaps = progress.reduce(UInt64(0)) { $0 + min($1.needs.count, .max - $0) }
         var status = AgentStatus(
-            actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: progress.reduce(0) { $0 + $1.needs.count },
+            actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
             queueLength: core.pendingChunks, waitingVersions: writer.waitingVersions, heldValues: writer.heldValues, progress: progress)
         status.waitingTransactions = writer.waitingTransactions
         status.digest = core.digest

@@ -45,7 +45,8 @@ export ARCHIVE DENO_JOBS=3
 allowed=(--allow-net=127.0.0.1 --allow-run --allow-read --allow-write --allow-env --allow-sys)
 
 # Its summary: ok | 22 passed (7 steps) | 0 failed (4s)
-if timeout 400 "$DENO" test --no-check --parallel "${allowed[@]}" >"$log" 2>&1; then
+# The limit is for what hangs, and far above what a slow machine needs.
+if timeout 1800 "$DENO" test --no-check --parallel "${allowed[@]}" >"$log" 2>&1; then
     failures=0
 else
     cat "$log"

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -137,7 +137,10 @@ class AgentProcess implements TestAgent {
 
   freeze(isFrozen = true): void {
     const child = this.#child;
-    if (child?.pid !== undefined && running.has(child)) process.kill(child.pid, isFrozen ? "SIGSTOP" : "SIGCONT");
+    if (child?.pid === undefined || !running.has(child)) return;
+    process.kill(child.pid, isFrozen ? "SIGSTOP" : "SIGCONT");
+    // On a busy machine its other threads go on answering until one has taken the signal.
+    for (const deadline = Date.now() + startSeconds * 1_000; isFrozen && isAwake(child.pid) && Date.now() < deadline;);
   }
 
   async close(): Promise<void> {
@@ -148,6 +151,11 @@ class AgentProcess implements TestAgent {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** False also where there is no `ps`. */
+function isAwake(pid: number): boolean {
+  return /^\s*[DRS]/.test(spawnSync("ps", ["-o", "stat=", "-p", `${pid}`], { encoding: "utf8" }).stdout ?? "");
 }
 
 /** If only that it wants a token, or HTTPS. */

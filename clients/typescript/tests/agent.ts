@@ -6,7 +6,10 @@ CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT 
 CREATE TABLE other (name TEXT NOT NULL PRIMARY KEY, number INTEGER);
 `;
 
-export const patient = { firstPause: 20, longestPause: 50, attempts: 1_000 };
+export const patient = { firstPause: 20, longestPause: 50, attempts: 5_000 };
+
+/** No agent that is only slow is given up. */
+export const graceSeconds = 120;
 
 /**
  * A real agent, whose clients waste no time between attempts.
@@ -17,7 +20,7 @@ export async function start(api = "", peer?: TestAgent): Promise<TestAgent> {
   const agent = await startAgent({ schema, api, peer });
   const client = agent.client.bind(agent);
   return Object.assign(agent, {
-    client: (options: Partial<ClientSettings> = {}) => client({ reconnect: patient, resend: patient, ...options }),
+    client: (options: Partial<ClientSettings> = {}) => client({ reconnect: patient, resend: patient, graceSeconds, ...options }),
   });
 }
 

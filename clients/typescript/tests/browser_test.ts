@@ -112,7 +112,8 @@ Deno.test("Chromium", async (test) => {
       watch(0, 0);
       await heard;
       channel.postMessage({ tab: 2, held: 4, fixed: 0, waiting: 1, isUrgent: true, rank: 0 });`);
-    await tab.until("views.length === 1 && open.size === 0");
+    // It has left its place to the other, and come back.
+    await tab.until("views.length === 1 && asked.length === 2");
     await writer.execute("INSERT INTO notes (id) VALUES (1)");
     await tab.until(showing(1, 1));
   });
@@ -122,7 +123,7 @@ Deno.test("Chromium", async (test) => {
     const nobody = `http://127.0.0.1:${freePort()}`;
     const outcomes = await tab.run(`
       const blob = Uint8Array.from({ length: 20000 }, (_, index) => index);
-      const write = (url) => new Client({ url, resend: { attempts: 0 } }).execute("SELECT ? AS blob", [blob])
+      const write = (url) => new Client({ url, graceSeconds: 120, resend: { attempts: 0 } }).execute("SELECT ? AS blob", [blob])
         .then(({ rows }) => rows[0].blob.join() === blob.join(), (error) => error.constructor.name);
       return [await write("${nobody}"), await write(["${nobody}", "${nobody}/b"]), await write(["${nobody}", "${agent.url}"])];`);
     equal(outcomes, ["OutcomeUnknownError", "ConnectionError", true]);
@@ -148,7 +149,7 @@ Deno.test("Chromium", async (test) => {
         return element("button", { onClick: state.refresh }, say(state));
       }
       window.tree = ReactDOM.createRoot(root);
-      window.render = (least, sql = "SELECT id FROM notes WHERE id > ?") =>
+      window.render = (least, sql = "SELECT id FROM notes WHERE ? < id") =>
         tree.render(element(StrictMode, null, element(Once), ...Array.from({ length: 20 }, () => element(Live, { sql, least }))));
       render(0);`);
     const shows = (pattern: RegExp) =>

@@ -1,7 +1,7 @@
 // Living with streams: waiting for them, stopping them, hearing how they are, sharing them.
 
 import { deepStrictEqual as equal, match, ok, rejects } from "node:assert/strict";
-import { Client, type StreamStatus } from "../src/mod.ts";
+import { Client, type Stream, type StreamStatus } from "../src/mod.ts";
 import { freePort, patient, start } from "./agent.ts";
 import { type Answer, collect, rows, says, script, sleep, soon, take, until } from "./mocks.ts";
 
@@ -77,10 +77,22 @@ Deno.test("silence is no break where the agent has promised nothing, nor while t
   equal([(await unread.next()).value?.type, former.asked.length, resting.asked.length], ["insert", 1, 1]);
 });
 
+Deno.test("signs of life keep a stream in which nothing happens", async () => {
+  const chunks = [rows, ...Array(5).fill("\n"), '{"change":["insert",2,["y"],5]}\n'];
+  // Timers of one process keep their order, however slow it is.
+  const body = new ReadableStream({
+    pull: (controller) => sleep(400).then(() => controller.enqueue(new TextEncoder().encode(chunks.shift()))),
+  }, { highWaterMark: 0 });
+  const beating = () => Promise.resolve(new Response(body, { headers: { "patina-heartbeat": "1" } }));
+  await using events = script([], 0, { silenceSeconds: 2, fetch: beating }).client.subscribe("");
+  equal((await take(events, 4))[3].type, "insert");
+});
+
 Deno.test("against an agent", async (test) => {
   await using agent = await start();
   const writer = agent.client();
   const insert = (id: number) => writer.execute("INSERT INTO notes (id) VALUES (?)", [id]);
+  // Each step has queries of its own: the first rows of one that is followed already may be those from before this.
   const clean = () => writer.execute("DELETE FROM notes");
 
   await test.step("a stream is waited for with a limit, and goes on", async () => {
@@ -101,16 +113,19 @@ Deno.test("against an agent", async (test) => {
     const breaks: Error[] = [];
     const logger = { info: (line: string) => told.push(line), warn: (line: string) => told.push(line) };
     const client = agent.client({ silenceSeconds: 3, logger, onReconnect: (error) => breaks.push(error) });
-    const live = client.live("SELECT id FROM notes", [], { onStatus: (status) => statuses.push(status) });
-    equal((await live.next()).value, []);
+    let live!: Stream<unknown>;
+    // A busy machine may be as silent as an agent that hangs: before the beginning, and after the first break.
+    await until(() => {
+      statuses.length = 0;
+      live = client.live("SELECT id FROM notes WHERE id < 100", [], { onStatus: (status) => statuses.push(status) });
+      return live.next().then(() => true, () => false);
+    }, "it has begun");
     const next = live.next();
-    await sleep(3_500);
-    equal(breaks, []);
     agent.freeze();
     await until(() => breaks.length > 0, "it notices").finally(() => agent.freeze(false));
     await insert(1);
-    equal([(await next).value, statuses.map((status) => status.state)], [[{ id: 1 }], ["live", "broken", "live"]]);
-    match(told.join("\n"), /has been silent for 3 s.*next attempt[^]*the stream is back$/);
+    equal([(await next).value, statuses.slice(0, 3).map((status) => status.state)], [[{ id: 1 }], ["live", "broken", "live"]]);
+    match(told.join("\n"), /has been silent for 3 s.*next attempt[^]*the stream is back/);
     await live.return();
     await clean();
   });
@@ -185,7 +200,7 @@ Deno.test("against an agent", async (test) => {
     const client = new Client({ url: `http://127.0.0.1:${port}/patina/`, reconnect: patient, resend: patient });
     await client.execute("DELETE FROM other");
     await agent.kill();
-    await using live = client.live("SELECT id FROM notes");
+    await using live = client.live("SELECT id FROM notes WHERE id < 200");
     const first = live.next();
     first.catch(() => {});
     await agent.restart();

@@ -2,23 +2,28 @@
 
 import { deepStrictEqual as equal, match, ok, rejects } from "node:assert/strict";
 import { Client, type ClientSettings, OutcomeUnknownError } from "../src/mod.ts";
-import { patient, start } from "./agent.ts";
+import { graceSeconds, patient, start } from "./agent.ts";
 import { losing, soon, take, until } from "./mocks.ts";
 
 Deno.test("a list of agents", async (test) => {
   await using first = await start();
   await using second = await start("", first);
   const both = (settings: Partial<ClientSettings> = {}) =>
-    new Client({ url: [first.url, second.url], reconnect: patient, resend: { ...patient, attempts: 2 }, ...settings });
+    new Client({ url: [first.url, second.url], reconnect: patient, resend: { ...patient, attempts: 2 }, graceSeconds, ...settings });
   const count = (name: string) => `INSERT INTO other VALUES ('${name}', 1) ON CONFLICT DO UPDATE SET number = number + 1`;
   await until(() => second.client().ready(), "the second is ready");
   const [one, two] = await Promise.all([first, second].map(async (agent) => (await agent.client().execute("SELECT 1")).actor));
 
   await test.step("one that hangs is passed over, and sent no transaction", async () => {
+    // However slow the machine is, the second says in time that it is there.
+    const hasty: Partial<ClientSettings> = {
+      graceSeconds: 0.2,
+      fetch: (input, init) => `${input}` === `${second.url}/v1/health` ? Promise.resolve(new Response("{}")) : fetch(input, init),
+    };
     first.freeze();
     try {
       const [done, row] = await soon(
-        Promise.all([both({ graceSeconds: 3 }).execute(count("hanging")), both({ graceSeconds: 3 }).query("SELECT 1").arrays().one()]),
+        Promise.all([both(hasty).execute(count("hanging")), both(hasty).query("SELECT 1").arrays().one()]),
         "the second agent",
       );
       equal([done.actor, row], [two, [1]]);

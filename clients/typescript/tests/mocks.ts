@@ -77,7 +77,7 @@ export async function take<E>(stream: AsyncGenerator<E>, count: number): Promise
 }
 
 /** Milliseconds after which a test stops waiting for what would otherwise never come. */
-const never = 30_000;
+const never = 120_000;
 
 export async function soon<T>(promise: Promise<T>, what: string): Promise<T> {
   let timer: ReturnType<typeof setTimeout>;

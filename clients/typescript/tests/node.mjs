@@ -1,6 +1,7 @@
 // Run by node_test.ts in a folder where npm has installed the archive. Its argument is the URL of an HTTPS server that nobody trusts.
 
 import { deepStrictEqual as equal, match, ok } from "node:assert/strict";
+import { subscribe } from "node:diagnostics_channel";
 import process from "node:process";
 import { Client, OutcomeUnknownError } from "@patina/client";
 import { startAgent } from "@patina/client/testing";
@@ -35,8 +36,11 @@ match(await failure(process.argv[2]), /^not run, 0 again: .*Pass its authority/)
 match(await failure(agent.url.replace("http", "https")), /^not run, 0 again: .*use http:/);
 agent.freeze();
 match(await failure(agent.url, { timeoutSeconds: 0.1 }), /^unknown, 0 again: .*silent/);
-const cutOff = failure(agent.url);
-await new Promise((resolve) => setTimeout(resolve, 200));
+const isSent = new Promise((resolve) => {
+  subscribe("undici:request:bodySent", ({ request }) => request.path.includes("wait=0") && resolve());
+});
+const cutOff = failure(agent.url, { wait: 0 });
+await isSent;
 client.close();
 await agent.close();
 match(await cutOff, /^unknown, 1 again: .*ECONNREFUSED/);

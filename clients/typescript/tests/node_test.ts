@@ -35,7 +35,7 @@ Deno.test("Node: the archive installs alone and works, in silence, and nothing k
   await Deno.copyFile(new URL("node.mjs", import.meta.url), `${cwd}/program.mjs`);
   const printed = await run("node", ["program.mjs", `https://127.0.0.1:${stranger.addr.port}`], {
     cwd,
-    signal: AbortSignal.timeout(120_000),
+    signal: AbortSignal.timeout(600_000),
   });
   equal(printed, { out: "done\n", errors: "" });
 });

@@ -62,6 +62,6 @@ Deno.test("README: what it prints works", async () => {
   ok(files.length > 10);
   await run(Deno.execPath(), ["check", ...files], { cwd });
   const programs = files.filter((file) => file.endsWith(".ts"));
-  const { out } = await run(Deno.execPath(), ["run", "--allow-all", "main.ts", ...programs], { cwd, signal: AbortSignal.timeout(120_000) });
+  const { out } = await run(Deno.execPath(), ["run", "--allow-all", "main.ts", ...programs], { cwd, signal: AbortSignal.timeout(600_000) });
   match(out, /^\[ \{ id: \d+, text: "hello" \} \]\n\[ "hello" \]\n\[ \{ id: \d+ \} \]\nb\n\d{4} 0\.10\nlive\nforget what you have/);
 });

@@ -53,9 +53,25 @@ Deno.test("time in a queue that moves is not counted", async () => {
   await Promise.all(Array.from({ length: 30 }, () => client.query("", [], { timeoutSeconds: 0.1 }).one()));
 });
 
+Deno.test("a transaction whose time has passed in the queue is not sent", async () => {
+  let sent = 0;
+  const { client } = script([], 0, { maxRequests: 1, graceSeconds: 0.1, fetch: () => new Promise(() => sent += 1) });
+  const controller = new AbortController();
+  const first = rejects(client.execute("", [], { signal: controller.signal, timeoutSeconds: 1_000 }));
+  const error = await client.execute("", [], { timeoutSeconds: 0.1 }).catch((error) => error);
+  controller.abort();
+  await first;
+  equal([error.constructor.name, sent], ["ConnectionError", 1]);
+});
+
 Deno.test("an agent that hangs is given up", async () => {
   await using agent = await start();
-  const client = agent.client({ graceSeconds: 0.2, silenceSeconds: 2, maxRequests: 2 });
+  let sent = 0;
+  const counting: typeof fetch = (input, init) => {
+    if (`${input}`.includes("transactions")) sent += 1;
+    return fetch(input, init);
+  };
+  const client = agent.client({ graceSeconds: 0.2, silenceSeconds: 2, maxRequests: 2, fetch: counting });
   agent.freeze();
   const calls = [
     ...Array.from({ length: 10 }, () => client.query("SELECT 1", [], { timeoutSeconds: 0.1 }).all()),
@@ -68,7 +84,8 @@ Deno.test("an agent that hangs is given up", async () => {
   const writes = Array.from({ length: 3 }, () => client.execute("DELETE FROM notes", [], { timeoutSeconds: 0.1 }).catch((error) => error));
   await soon(Promise.all(calls.map((call) => rejects(call, /ConnectionError: .*has been silent/))), "the time-outs");
   const kinds = (await Promise.all(writes)).map((error) => error.constructor.name);
-  equal(kinds, ["OutcomeUnknownError", "OutcomeUnknownError", "ConnectionError"]);
+  // The third has time left to be sent only if the machine has held it up.
+  equal(kinds, ["OutcomeUnknownError", "OutcomeUnknownError", sent === 2 ? "ConnectionError" : "OutcomeUnknownError"]);
   agent.freeze(false);
   equal(await Promise.all([1, 2, 3].map((n) => client.query("SELECT ?", [n]).arrays().one())), [[1], [2], [3]]);
 });

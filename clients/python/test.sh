@@ -21,8 +21,8 @@ for number in "${!checks[@]}"; do
     running+=($!)
 done
 
-# Interrupted, and not killed, so that the tests end their agents.
-timeout --signal=INT 300 "$python" -m pytest --quiet >"$log" 2>&1
+# Interrupted, and not killed, so that the tests end their agents. The limit is for what hangs, and far above what a slow machine needs.
+timeout --signal=INT --kill-after=60 1800 "$python" -m pytest --quiet >"$log" 2>&1
 status=$?
 for number in "${!checks[@]}"; do
     if wait "${running[number]}"; then

@@ -12,12 +12,18 @@ from typing import Any
 
 import pytest
 from harness import Agent, Workspace
-from stand_ins import Stage
+from stand_ins import PATIENCE, Stage
 
 from patina_client import AsyncClient, AsyncRows, Client
 
 PATINA = os.environ.get("PATINA", pathlib.Path(__file__).parents[3] / ".build/release/patina")
 os.environ["PATINA"] = str(PATINA)
+
+
+@pytest.fixture(autouse=True)
+def grace(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No agent that is only slow is given up. Tests of those that hang say less."""
+    monkeypatch.setattr("patina_client.messages.GRACE", PATIENCE, raising=False)
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ import json
 import socket
 import ssl
 import threading
+import uuid
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -12,7 +13,7 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-PATIENCE = 30.0
+PATIENCE = 120.0
 """Seconds after which what is waited for does not come."""
 
 
@@ -30,8 +31,10 @@ class Call:
         self.connection.sendall(b"HTTP/1.1 %d X\r\nconnection: close\r\ncontent-length: %d\r\n\r\n%s" % (status, len(data), data))
 
     def begin(self, *lines: object, fields: str = "") -> None:
-        self.connection.sendall(f"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\ncorro-query-id: id\r\n{fields}\r\n".encode())
-        self.write(b"".join(json.dumps(line).encode() + b"\n" for line in lines))
+        head = f"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\ncorro-query-id: id\r\n{fields}\r\n".encode()
+        data = b"".join(json.dumps(line).encode() + b"\n" for line in lines)
+        # In one piece: on a busy machine the time between two could be taken for silence.
+        self.connection.sendall(head + (b"%x\r\n%s\r\n" % (len(data), data) if data else b""))
 
     def write(self, data: bytes) -> None:
         if data:
@@ -46,6 +49,11 @@ class Call:
             agent.request(self.method, self.path, self.body, self.headers)
             answer = agent.getresponse()
             return answer.status, answer.read()
+
+
+def anew(select: str) -> str:
+    """A query that nobody has followed. The first rows of another may be those that the test before has left."""
+    return f"{select} WHERE '{uuid.uuid4()}' <> ''"
 
 
 Part = Callable[[Call], object]

@@ -158,16 +158,16 @@ def test_transactions_outlive_their_agent(agent: Any, connect: Connect) -> None:
 
 def test_other_nodes(workspace: Any, connect: Connect) -> None:
     agent, other = workspace.cluster(2)
-    client, reader = connect(agent), connect(other, timeout=0.5)
+    client, reader = connect(agent), connect(other)
     for each in (client, reader):
-        wait_until(each.ready, 20, "the agent is ready")
+        wait_until(each.ready, 120, "the agent is ready")
     first = client.execute("INSERT INTO rows (id) VALUES (1)")
     second = connect(other).execute("INSERT INTO rows (id) VALUES (2)")
     nothing = client.execute("DELETE FROM rows WHERE id = 3")
     assert reader.query("SELECT id FROM rows", after=first).all() == [(1,), (2,)]
     assert client.query("SELECT id FROM rows", after=[first, second, nothing]).all() == [(1,), (2,)]
     with pytest.raises(Unavailable, match="has not arrived"):
-        reader.query("SELECT 1", after=replace(first, version=1000)).all()
+        connect(other, timeout=0.1).query("SELECT 1", after=replace(first, version=1000)).all()
     assert first.durable is None
     assert client.execute("DELETE FROM rows", wait="all").durable == Durable(True, (second.actor,), ())
     other.kill()

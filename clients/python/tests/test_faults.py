@@ -16,7 +16,7 @@ import httpx
 import pytest
 from harness import Agent, free_ports, wait_until
 from nginx import Nginx
-from stand_ins import CHANGE, PATIENCE, RESULT, ROW, Call, Stage, after, certified, drops, in_background, loses, passes, says, stops
+from stand_ins import CHANGE, PATIENCE, RESULT, ROW, Call, Stage, after, anew, certified, drops, in_background, loses, passes, says, stops
 
 import patina_client
 from patina_client import (
@@ -60,7 +60,7 @@ def test_forked_processes_have_connections_of_their_own(common: Any, has_transpo
         client.close()
 
     with Client(url(common), timeout=5, resend=Reconnect(attempts=0), **way(has_transport, httpx.HTTPTransport)) as client:
-        events = client.subscribe("SELECT name FROM shared")
+        events = client.subscribe(anew("SELECT name FROM shared"))
         next(events)
         client.query("SELECT 0").all()
         children = [context.Process(target=child, args=(name,)) for name in "ab"]
@@ -139,7 +139,7 @@ def test_a_stream_behind_nginx_outlives_its_agent(agent: Any, proxy: str, tmp_pa
 def test_a_wait_that_is_cancelled_does_not_end_a_stream(common: Any, has_transport: bool) -> None:
     async def main() -> None:
         async with AsyncClient(url(common), **way(has_transport, httpx.AsyncHTTPTransport)) as client:
-            events = client.subscribe("SELECT id FROM rows")
+            events = client.subscribe(anew("SELECT id FROM rows"))
             await anext(events)
             for _ in range(2):
                 with pytest.raises(TimeoutError):

@@ -114,6 +114,8 @@ extension LiveRun.Evidence {
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
         evidence.verification = verification
+        evidence.rules = rules
+        evidence.tally = workload.tally
         evidence.network.delivered = relay.delivered
         evidence.network.deliveredBytes = relay.deliveredBytes
         evidence.network.lost = relay.lost

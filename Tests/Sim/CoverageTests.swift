@@ -53,10 +53,11 @@ enum NegativeScenarios {
             let fails = try NegativeScenarios.fails(name)
             #expect(!fails.isEmpty, "negative/\(name) does not say which checks it fails")
             let scenario = try Scenario.load(path: "\(ScenarioLibrary.root)negative/\(name).toml")
-            let names = scenario.checks.map(\.name)
+            let names = scenario.checks.map(\.name) + scenario.rules.map(\.name)
             for check in fails {
-                // No scenario asks for this one.
-                #expect(names.contains(check) || check == "faults strike", "negative/\(name) has no check \(check)")
+                // No scenario asks for these.
+                #expect(
+                    names.contains(check) || ["faults strike", "own SQL runs"].contains(check), "negative/\(name) has no check \(check)")
                 // Without the point in time of `eventually`.
                 failing.insert(check.split(separator: " ").prefix(2).joined(separator: " "))
             }
@@ -64,6 +65,7 @@ enum NegativeScenarios {
         for invariant in Check.Invariant.allCases { #expect(failing.contains("always \(invariant.rawValue)")) }
         for goal in Check.Goal.allCases { #expect(failing.contains("eventually \(goal.rawValue)")) }
         for occasion in Check.Occasion.allCases { #expect(failing.contains("never \(occasion.rawValue)")) }
+        #expect(failing.isSuperset(of: ["always empty", "eventually empty", "at-rest empty", "own SQL"]))
         #expect(failing.contains { $0.hasPrefix("metric ") } && failing.contains { $0.hasPrefix("sometimes ") })
     }
 

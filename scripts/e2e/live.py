@@ -11,7 +11,7 @@ import subprocess
 import time
 
 from development import children, runs
-from harness import check, check_equal, run, wait_until
+from harness import Workspace, check, check_equal, run, wait_until
 from reports import FIGURES, browser
 
 # Small enough for a machine that does other things: 4 agents, a partition, a kill and a restart.
@@ -305,6 +305,21 @@ def test_many_faults(workspace):
     # Settings of [node] reach the agents, in a file that is there only when some differ from the default ones.
     check((agents / "node-0" / "settings").exists(), "the agents were not given swim.period")
     check_page(workspace, out / "report.html")
+
+
+def test_own_sql(workspace: Workspace) -> None:
+    """Transactions and rules in SQL come to the same verdicts on agents as simulated, from the same files."""
+    for name, holds in (("read-then-write", False), ("clocks-as-versions", False), ("unique-names-repaired", True)):
+        scenario = f"scenarios/mistakes/{name}.toml"
+        rule, tally, *_ = json.loads(live(workspace, scenario, "--json", *WIDE, expect=None).stdout)["checks"]
+        simulated = run([workspace.patina, "sim", "run", scenario, "--json"], cwd=workspace.root, timeout=60, expect=0 if holds else 1)
+        check_equal(rule["name"], json.loads(simulated.stdout)["checks"][0]["name"], f"{name}: the rule")
+        check_equal((tally["name"], tally["valid"]), ("own SQL runs", True), f"{name}: {tally['detail']}")
+        if holds:
+            # A busy machine may not have come to rest.
+            check(rule["valid"] is not False and "met a constraint" in tally["detail"], f"{name}: {rule}, {tally}")
+        else:
+            check(rule["valid"] is False and "finds what must not be" in rule["detail"], f"{name}: {rule}")
 
 
 def test_damaged_database(workspace):

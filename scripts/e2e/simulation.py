@@ -116,8 +116,7 @@ test_scenarios.seconds = 1800
 
 def must_fail(workspace, scenario):
     """The checks that a scenario must fail without a mutant."""
-    is_negative = "negative" in scenario.parts and not mutants(workspace, scenario)
-    return set(failing(workspace, scenario)) if is_negative else set()
+    return set() if mutants(workspace, scenario) else set(failing(workspace, scenario))
 
 
 def failing(workspace, scenario):

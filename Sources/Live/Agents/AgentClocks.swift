@@ -32,6 +32,12 @@ final class AgentClocks: Sendable {
         for node in skews.indices { write(node) }
     }
 
+    /// What an agent's wall clock shows, in nanoseconds since 1970.
+    func wall(of node: Int) -> Int64 {
+        let now = Monotonic.now
+        return now.nanoseconds + Monotonic.wallOffset + entries.withLock { $0[node].nanoseconds(at: now) }
+    }
+
     func step(_ node: Int, by nanoseconds: Int64) {
         entries.withLock { $0[node].offset += nanoseconds }
         write(node)

@@ -16,6 +16,7 @@ struct LiveRun: Sendable {
         let lives: [AgentFleet.LifeEvent]
         let incidents: [String]
         let workload: WorkloadDriver.Result
+        let rules: RuleBoard
         /// What the tables held at the end, by agent; nil for one that was not running.
         let tables: [TableDump?]
         /// What the verification of each database found after the agents had ended; nil where it was not made.
@@ -74,12 +75,17 @@ struct LiveRun: Sendable {
         let before = ProcessorTime.now
         progress("all agents answer; the scenario begins and takes \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
-        let workload = WorkloadDriver(addresses: relay.plan)
+        let workload = WorkloadDriver(scenario: plan.scenario, addresses: relay.plan, clocks: clocks)
+        let rules = RuleDriver(plan: plan, fleet: fleet, addresses: relay.plan)
         let driver = FaultDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, clocks: clocks)
         let lateness = try await withThrowingTaskGroup(of: Duration?.self) { group in
             group.addTask { try await driver.run(zero: zero) }
             group.addTask {
                 await workload.run(plan.workload, zero: zero)
+                return nil
+            }
+            group.addTask {
+                try await rules.run(zero: zero)
                 return nil
             }
             group.addTask {
@@ -106,13 +112,15 @@ struct LiveRun: Sendable {
         let busy = before.flatMap { start in ProcessorTime.now.flatMap { $0.busyShare(since: start) } }
         let relayed = relay.snapshot()
         progress("reading the tables")
+        await rules.ask(at: .zero + plan.scenario.duration, isEnd: true)
         let tables = await TableDump.all(plan, relay.plan, running: await fleet.responsive)
         let broken = await fleet.broken
         await fleet.stop(gracefully: true)
         _ = relay.stop()
         return Evidence(
             plan: plan, files: files, zero: zero, relay: relayed, lives: await fleet.lives, incidents: await fleet.incidents,
-            workload: workload.results, tables: tables, verification: verified(files, except: broken), faultLateness: lateness,
+            workload: workload.results, rules: rules.board, tables: tables, verification: verified(files, except: broken),
+            faultLateness: lateness,
             busyShare: busy)
     }
 

@@ -18,7 +18,7 @@ struct TableDump: Sendable {
         for node in running {
             var dump = TableDump()
             do {
-                for table in plan.scenario.tables { dump.tables.append(try await rows(of: table, at: addresses.bound(node))) }
+                for table in plan.scenario.writtenTables { dump.tables.append(try await rows(of: table, at: addresses.bound(node))) }
             } catch {
                 dump.failure = "\(error)"
             }

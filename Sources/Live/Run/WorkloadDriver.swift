@@ -34,12 +34,18 @@ final class WorkloadDriver: Sendable {
         /// Transactions that were sent later than they should have been.
         var late = 0
         var lateness = Histogram()
+        var tally: OwnTally
     }
 
     private let addresses: LoopbackPlan
-    private let result = Mutex(Result())
+    private let clocks: AgentClocks
+    private let result: Mutex<Result>
 
-    init(addresses: LoopbackPlan) { self.addresses = addresses }
+    init(scenario: Scenario, addresses: LoopbackPlan, clocks: AgentClocks) {
+        self.addresses = addresses
+        self.clocks = clocks
+        result = Mutex(Result(tally: OwnTally(scenario)))
+    }
 
     /// What is known so far.
     var results: Result { result.withLock { $0 } }
@@ -54,7 +60,7 @@ final class WorkloadDriver: Sendable {
                 noteSent(Monotonic.now - time)
                 while outstanding >= Bounds.outstanding, await group.next() != nil { outstanding -= 1 }
                 outstanding += 1
-                group.addTask { await self.send(due.transaction) }
+                group.addTask { await self.send(due.transaction, zero: zero) }
             }
         }
     }
@@ -66,23 +72,48 @@ final class WorkloadDriver: Sendable {
         }
     }
 
-    private func send(_ transaction: PlannedTransaction) async {
+    private func send(_ transaction: PlannedTransaction, zero: Instant) async {
         var client = AgentClient(address: addresses.bound(transaction.node))
         client.timeout = Bounds.answer
         // Simulated clients ask once too.
+        client.retries = 0
         var options = ExecuteOptions()
         options.retries = 0
         let outcome: Outcome
         do throws(AgentClientError) {
-            let reply = try await client.execute(transaction.statements, options: options)
+            guard let statements = try await statements(of: transaction, client, zero: zero) else { return }
+            let reply = try await client.execute(statements, options: options)
+            if let own = transaction.own { result.withLock { $0.tally.done(own, changed: reply.version != nil) } }
             let rows = zip(transaction.rows, reply.results).filter { $0.1.rowsAffected > 0 }.map(\.0)
             outcome = .acknowledged(actor: reply.actor, version: reply.version, rows: rows)
         } catch {
+            if let own = transaction.own, let reason = error.objection {
+                result.withLock { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), reason) }
+            }
             switch error {
             case .refused, .unreachable, .misuse: outcome = .refused
             case .broken, .malformed, .lost, .cancelled: outcome = .unknown
             }
         }
         result.withLock { $0.entries.append(Entry(transaction: transaction, outcome: outcome)) }
+    }
+
+    /// A client of a workload of kind `sql` may read and think first. Nil: it found no row, and writes nothing.
+    private func statements(
+        of transaction: PlannedTransaction, _ client: AgentClient, zero: Instant
+    ) async throws(AgentClientError) -> [Statement]? {
+        guard let own = transaction.own else { return transaction.statements }
+        func moment() -> OwnTransaction.Moment {
+            OwnTransaction.Moment(wall: clocks.wall(of: transaction.node), now: .zero + (Monotonic.now - zero))
+        }
+        guard let query = own.query(at: moment()) else { return own.statements(at: moment()) }
+        guard let row = try await client.query(query.sql, query.parameters).first() else {
+            result.withLock { $0.tally.done(own, changed: false) }
+            return nil
+        }
+        var answer = QueryAnswer(columns: row.columns)
+        answer.append(row.values)
+        do { try await Monotonic.sleep(until: Monotonic.now + own.think) } catch { throw .cancelled }
+        return own.statements(at: moment(), after: answer)
     }
 }

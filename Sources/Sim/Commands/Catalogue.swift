@@ -117,6 +117,11 @@ struct CheckEntry {
             + [
                 CheckEntry(check: "sometimes = …", summary: "one of the words of `never`: it happens in one of the scenario's seeds"),
                 CheckEntry(check: "metric = …", summary: "a number of the report is `at_most` and `at_least` what the check says"),
+                CheckEntry(check: "always = \"empty\"", summary: "`query` gives no row at any live node, whatever has just changed there"),
+                CheckEntry(
+                    check: "eventually = \"empty\"", summary: "`query` gives no row at any live node at some moment of the window"),
+                CheckEntry(
+                    check: "at-rest = \"empty\"", summary: "`query` gives no row at the end, when all live nodes have the same versions"),
             ]
     }
 }

@@ -5,7 +5,7 @@ import PatinaSimScenario
 /// Another program that writes a node's database, as nobody may: guards do not hold it up.
 extension ForeignWriteAction: SimulatedFault {
     package func begin(in simulation: Simulation, strike: Int) {
-        guard let table = simulation.scenario.tables.first else { return }
+        guard let table = simulation.scenario.writtenTables.first else { return }
         for node in nodes {
             let host = simulation.hosts[node]
             guard let disk = host.disk else { continue }

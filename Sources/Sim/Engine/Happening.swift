@@ -34,6 +34,11 @@ package enum Happening {
     case transactionArrives(source: Int)
     /// The turn of a transaction that waits for the writer.
     case transactionFinishes(host: Int, life: Int)
+    /// A client of a workload of kind `sql` asks its query, and sends what it has made of the answer.
+    indirect case clientReads(PlannedTransaction)
+    indirect case clientWrites(PlannedTransaction, QueryAnswer)
+    /// The window of a check in SQL opens or closes.
+    case rulesAsked
     case faultStarts(occurrence: Int)
     case faultEnds(occurrence: Int)
     /// A check begins, or a pending check is looked at again.

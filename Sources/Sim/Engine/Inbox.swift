@@ -107,6 +107,7 @@ extension Simulation {
             .parts(let host, _, _), .tellsCondition(let host, _):
             host
         case .datagram(_, let to, _): to
+        case .clientReads(let transaction): transaction.node
         case .message(let message): message.to
         case .messageRetry(let message): message.from
         case .sessionItem(let arrival):
@@ -114,7 +115,7 @@ extension Simulation {
         case .sessionRetry(let session, let serial, let direction, _):
             sessions.holds(session, serial: serial) ? sessions[session].ends[direction].host : nil
         case .hostStarts, .connectionExpires, .transactionArrives, .faultStarts, .faultEnds, .checkBegins, .poll, .look, .hostResumes,
-            .sample, .storeBreaks:
+            .sample, .storeBreaks, .clientWrites, .rulesAsked:
             nil
         }
     }

@@ -39,7 +39,7 @@ extension Simulation {
         do throws(StoreError) {
             if !scenario.hasDisks {
                 options.guardsTables = false
-                options.sharesMemory = mutant == .foreignHand || options.feed != nil
+                options.sharesMemory = mutant == .foreignHand || options.feed != nil || ownSQL != nil
                 options.template = try storeTemplate()
             }
             let store = try Store(try storeLocation(of: host), options: options)

@@ -161,11 +161,12 @@ extension Simulation {
         referee.finish(self)
         checkOracle()
         doubtWithoutStores()
+        let own = finishOwnSQL()
         // No message follows that would bring it to the recorder.
         if let first = referee.checks.firstViolation { referee.recorder?.violated(at: first) }
         let metrics = referee.metrics
         let numbers = ReportMetrics.all.compactMap { SimulationReport.Metric($0, of: metrics) }
-        var results = referee.checks.results(metrics: numbers)
+        var results = referee.checks.results(metrics: numbers) + own
         if let first = storeFailures.first {
             // No scenario asks for this one: a store that fails by itself invalidates every run.
             results.append(

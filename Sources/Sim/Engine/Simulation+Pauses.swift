@@ -75,8 +75,10 @@ extension Simulation {
         return nil
     }
 
-    func noteForPauses(_ rows: [RowWrite], version: UInt64, by host: Host) {
+    func noteForPauses(_ rows: [RowWrite], _ client: OwnTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: Host) {
         guard !referee.paused.isEmpty else { return }
-        referee.paused.committed(ActorVersion(host.identity, version), tables: rows.map { workloads.tables[$0.table].name }, at: clock.now)
+        let own = zip(client?.workload.targets ?? [], outcome.results).compactMap { $1.rowsAffected > 0 ? $0 : nil }
+        let tables = rows.map { workloads.tables[$0.table].name } + own
+        referee.paused.committed(ActorVersion(host.identity, version), tables: tables, at: clock.now)
     }
 }

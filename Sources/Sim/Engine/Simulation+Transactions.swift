@@ -19,14 +19,19 @@ extension Simulation {
             for node in step.nodes { changeSchema(of: hosts[node], to: step.change) }
             return
         }
+        if let client = transaction.own { clientArrives(transaction, client) } else { submit(transaction) }
+    }
+
+    func submit(_ transaction: PlannedTransaction) {
         let host = hosts[transaction.node]
-        guard host.isUp, host.waiting.count < Self.waitingMaximum else {
-            trace.record(.refused, host: host.index, at: clock.now)
-            referee.metrics.transactionsRefused += 1
-            return
-        }
+        guard host.isUp, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
         host.waiting.append(transaction)
         callWriter(at: host)
+    }
+
+    func refuse(at host: Host) {
+        trace.record(.refused, host: host.index, at: clock.now)
+        referee.metrics.transactionsRefused += 1
     }
 
     /// So many transactions share a commit at most, and so many wait for the writer, as in an agent.
@@ -84,11 +89,8 @@ extension Simulation {
     }
 
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
-        if isRefusedForSchema(error) {
-            trace.record(.refused, host: host.index, at: clock.now)
-            referee.metrics.transactionsRefused += 1
-            return
-        }
+        if isRefusedForSchema(error) { return refuse(at: host) }
+        if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, "\(error)") }
         if !pretendsSuccess(transaction, of: writer, at: host) {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
@@ -102,6 +104,7 @@ extension Simulation {
     func committed(_ transaction: PlannedTransaction, _ outcome: TransactionOutcome, _ process: Process, at host: Host) {
         trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
+        if let client = transaction.own { ownSQL?.tally.done(client, changed: outcome.version != nil) }
         guard let version = outcome.version else { return }
         trace.record(number: version)
         for chunk in outcome.chunks { trace.record(bytes: chunk.body) }
@@ -109,7 +112,7 @@ extension Simulation {
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
         noteForOracle(outcome.chunks, version: version, by: host)
-        noteForPauses(rows, version: version, by: host)
+        noteForPauses(rows, transaction.own, outcome, version: version, by: host)
         if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)
             if let reuse { referee.occurred(.versionReused, at: host, in: self, ": \(reuse)") }

@@ -25,6 +25,8 @@ public final class Simulation {
     package let referee: Referee
     /// Clients that follow queries.
     private(set) var following: [FollowingClient] = []
+    /// Nil unless the scenario has workloads or checks in SQL.
+    let ownSQL: OwnSQLState?
     package var oracle = OracleLog()
     package var versions = VersionRegister()
     /// Nil unless there are light stores or preloaded rows.
@@ -94,6 +96,7 @@ public final class Simulation {
         changesSchemas = scenario.faults.contains { !$0.schemaFiles.isEmpty }
         shelf = scenario.sharesVersions ? VersionShelf(tables: scenario.tables) : nil
         referee = Referee(scenario: scenario, faults: faults)
+        ownSQL = scenario.hasOwnSQL ? OwnSQLState(scenario: scenario, faults: faults) : nil
         var cuts = root.fork("session cuts")
         cutSeed = cuts.next()
         oracle.tombstoneRetention = scenario.node.machine.tombstoneRetention
@@ -153,6 +156,7 @@ public final class Simulation {
         }
         for index in workloads.sources.indices { scheduleTransaction(source: index) }
         for (index, time) in referee.checks.beginnings { heap.push(.checkBegins(index), at: time.nanoseconds) }
+        for time in ownSQL?.rules.moments ?? [] { heap.push(.rulesAsked, at: time.nanoseconds) }
         heap.push(.look, at: (Instant.zero + scenario.warmup).nanoseconds)
     }
 
@@ -204,6 +208,9 @@ public final class Simulation {
         case .logMoves(let host, let life): logMoves(at: hosts[host], life: life)
         case .transactionArrives(let source): transactionArrives(source: source)
         case .transactionFinishes(let host, let life): transactionFinishes(at: hosts[host], life: life)
+        case .clientReads(let transaction): clientReads(transaction)
+        case .clientWrites(let transaction, let answer): clientWrites(transaction, after: answer)
+        case .rulesAsked: askRules()
         case .faultStarts(let occurrence): faultStarts(occurrence)
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)

@@ -47,6 +47,7 @@ extension Scenario {
         for workload in workloads { text.append(workload) }
         for fault in faults { text.append(fault) }
         for check in checks { text.append(check, faults: faults.map(\.id)) }
+        for rule in rules { text.append(rule) }
         text.append(chaos)
         if swarm != SwarmSettings() {
             text.header("[swarm]")
@@ -93,14 +94,11 @@ private struct Canonical {
 
     mutating func append(_ workload: Workload) {
         header("[[workload]]")
+        if let own = workload.own { return body(of: workload, own) }
         line("kind", quoted: workload.kind.rawValue)
         line("table", quoted: workload.table)
         line("every", workload.interval)
-        switch workload.keys {
-        case .uniform(let count): line("keys", raw: "{ dist = \"uniform\", n = \(count) }")
-        case .zipf(let count, let exponent): line("keys", raw: "{ dist = \"zipf\", n = \(count), s = \(Double(exponent) / 1_000) }")
-        case .sequential: line("keys", raw: "{ dist = \"sequential\" }")
-        }
+        append(workload.keys)
         line("at", quoted: workload.at.text)
         line("from", quoted: workload.from.text)
         line("to", quoted: workload.to.text)
@@ -111,6 +109,44 @@ private struct Canonical {
         if let query = workload.query { line("query", quoted: query) }
         if workload.confirmations > 0 { line("confirm", workload.confirmations) }
         if workload.isPreloaded { line("preloaded", raw: "true") }
+    }
+
+    private mutating func append(_ keys: Workload.Keys) {
+        switch keys {
+        case .uniform(let count): line("keys", raw: "{ dist = \"uniform\", n = \(count) }")
+        case .zipf(let count, let exponent): line("keys", raw: "{ dist = \"zipf\", n = \(count), s = \(Double(exponent) / 1_000) }")
+        case .sequential: line("keys", raw: "{ dist = \"sequential\" }")
+        }
+    }
+
+    private mutating func body(of workload: Workload, _ own: OwnWorkload) {
+        line("kind", quoted: OwnWorkload.kind)
+        if own.isOnce {
+            line("once", quoted: workload.from.text)
+        } else {
+            line("every", workload.interval)
+            line("from", quoted: workload.from.text)
+            line("to", quoted: workload.to.text)
+        }
+        append(workload.keys)
+        line("at", quoted: workload.at.text)
+        if let read = own.read {
+            line("read", quoted: read.text)
+            line("think", quoted: Quantity.print(own.think))
+        }
+        line("sql", raw: "[\(own.statements.map { TOMLText.quote($0.text) }.joined(separator: ", "))]")
+        if workload.confirmations > 0 { line("confirm", workload.confirmations) }
+    }
+
+    mutating func append(_ rule: OwnRule) {
+        header("[[check]]")
+        line(rule.timing.key, quoted: "empty")
+        line("name", quoted: rule.title)
+        if let after = rule.timing.after { line("after", quoted: after.text) }
+        if case .eventually(_, let within) = rule.timing { line("within", within) }
+        line("at", quoted: rule.at.text)
+        if let each = rule.each { line("each", quoted: each) }
+        line("query", quoted: rule.query)
     }
 
     mutating func append(_ fault: Fault) {

@@ -25,12 +25,16 @@ public struct Scenario: Hashable, Sendable {
     public var workloads: [Workload]
     public var faults: [Fault]
     public var checks: [Check]
+    /// The checks in SQL, which are not among `checks`.
+    package var rules: [OwnRule] = []
     /// What may go unluckily inside of the nodes.
     package var chaos = ChaosSettings()
     /// What a swarm varies; a plain run takes no notice of it.
     public var swarm: SwarmSettings
     /// The tables that workloads write, as SQLite describes them.
     public internal(set) var tables: [WorkloadTable]
+    /// Those that workloads of kind `sql` write: their values carry no marks.
+    package var ownTables: [WorkloadTable] = []
     /// The file as it was named, for messages. Not part of the hash.
     public var file: String
     /// What is known of the schema from reading it; of no use once `schema` has changed.
@@ -63,7 +67,7 @@ public struct Scenario: Hashable, Sendable {
     /// Somebody could see the table of members, `__patina_members`, or what writing it does to a disk.
     package var showsMembers: Bool {
         let texts = workloads.compactMap(\.query) + (schema + faults.flatMap(\.schemaFiles)).map(\.text)
-        return hasDisks || texts.contains { $0.lowercased().contains("__patina_members") }
+        return hasDisks || hasOwnSQL || texts.contains { $0.lowercased().contains("__patina_members") }
     }
 
     /// SHA-256 of the canonical form, in hexadecimal.
@@ -127,6 +131,8 @@ public struct Workload: Hashable, Sendable {
     package var shape = 0
     /// Every service is registered before the run begins, and all nodes know.
     package var isPreloaded = false
+    /// Of kind `sql`, for which `Kind` has no case: `kind` is `upsert` then, `table` is empty, and neither they nor `shape` mean anything.
+    package var own: OwnWorkload?
 
     /// What its transactions do. A new kind is a case here and a `WorkloadScript`.
     public enum Kind: String, Hashable, Sendable, CaseIterable {

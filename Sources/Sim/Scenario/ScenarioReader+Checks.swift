@@ -8,9 +8,15 @@ extension ScenarioReader {
 
     private static let quantifiers = ["always", "eventually", "never", "sometimes", "metric"]
 
+    func checkTables() throws(ScenarioError) -> [TableReader] {
+        try top.tables("check", allowed: Self.quantifiers + ["after", "within", "grace", "at_most", "at_least", "where"] + Self.ruleKeys)
+    }
+
     func readChecks() throws(ScenarioError) -> [Check] {
         var checks: [Check] = []
-        for table in try top.tables("check", allowed: Self.quantifiers + ["after", "within", "grace", "at_most", "at_least", "where"]) {
+        let tables = try checkTables()
+        for table in tables where !Self.isRule(table) {
+            for key in Self.ruleKeys where table[key] != nil { throw table.error(key, "only a check with a query has \(key)") }
             let present = Self.quantifiers.filter { table[$0] != nil }
             guard present.count == 1, let quantifier = present.first else {
                 throw table.error(nil, "a check has exactly one of \(Self.quantifiers.joined(separator: ", "))")
@@ -20,7 +26,7 @@ extension ScenarioReader {
             guard !checks.contains(check) else { throw table.error(quantifier, "the same check is there twice") }
             checks.append(check)
         }
-        guard !checks.isEmpty else { throw ScenarioError(file: source.file, line: nil, message: "a scenario needs at least one [[check]]") }
+        guard !tables.isEmpty else { throw ScenarioError(file: source.file, line: nil, message: "a scenario needs at least one [[check]]") }
         return checks
     }
 
@@ -140,8 +146,13 @@ extension ScenarioReader {
                 }
             }
         }
-        for (index, check) in scenario.checks.enumerated() {
-            let path: [PathStep] = [.key("check"), .index(index)]
+        let tables = try checkTables()
+        for (table, rule) in zip(tables.filter(Self.isRule), scenario.rules) {
+            try validate(rule.at, in: scenario, at: table.path(of: "at"))
+            if let after = rule.timing.after { try validate(after, in: scenario, at: table.path(of: "after")) }
+        }
+        for (table, check) in zip(tables.filter { !Self.isRule($0) }, scenario.checks) {
+            let path = table.path
             switch check {
             case .eventually(_, let after, _): try validate(after, in: scenario, at: path + [.key("after")])
             case .only(_, let condition): try validate(condition, in: scenario, at: path + [.key("where")])

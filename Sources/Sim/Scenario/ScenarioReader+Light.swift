@@ -23,6 +23,10 @@ extension ScenarioReader {
                 "a fault of kind \(fault.kind)", at: [.key("fault"), .index(index), .key("kind")],
                 "it needs a database of its own making at every node")
         }
+        if scenario.hasOwnSQL {
+            let place: PathStep = .key(scenario.rules.isEmpty ? "workload" : "check")
+            throw refusal("SQL of one's own", at: [place], "it needs a database of its own making at every node")
+        }
         if scenario.node.machine.hasDisk {
             throw refusal("disk.simulated", at: [.key("node"), .key("disk"), .key("simulated")], "such databases are in memory")
         }

@@ -11,27 +11,27 @@ extension ScenarioReader {
 
     func readWorkloads() throws(ScenarioError) -> [Workload] {
         var workloads: [Workload] = []
-        for table in try top.tables("workload", allowed: Self.workloadKeys) {
-            guard let kind = try table.choice("kind", Workload.Kind.self) else {
-                let kinds = Workload.Kind.allCases.map { "\"\($0.rawValue)\"" }.joined(separator: ", ")
-                throw table.error(nil, "a workload needs a kind: one of \(kinds)")
-            }
+        for table in try top.tables("workload", allowed: Self.workloadKeys + Self.ownWorkloadKeys) {
+            let (kind, own) = try readKind(table)
+            let once = try anchor("once", of: table)
             let every = try table.duration("every")
             let rate = try table.quantity("rate", like: "\"200/s\"") { Quantity.interval(rate: $0) }
             // Who follows a query writes nothing.
-            guard let interval = every ?? rate ?? (kind == .subscribe ? .seconds(1) : nil), every == nil || rate == nil, interval > .zero
-            else {
+            let unused: Duration? = kind == .subscribe || once != nil ? .seconds(1) : nil
+            guard let interval = every ?? rate ?? unused, every == nil || rate == nil, interval > .zero else {
                 throw table.error(every == nil ? nil : "every", "a workload needs either rate, like \"200/s\", or every, like \"5ms\"")
             }
             let at = try table.string("at") == "any" ? .all : try selector("at", of: table, fixed: true) ?? .all
             let workload = Workload(
-                kind: kind, table: try table.string("table") ?? kind.usualTable, interval: interval,
+                kind: kind, table: try table.string("table") ?? (own == nil ? kind.usualTable : ""), interval: interval,
                 keys: try readKeys(table, of: kind), at: at,
-                from: try anchor("from", of: table) ?? TimeAnchor(.warmup), to: try anchor("to", of: table) ?? TimeAnchor(.heal),
+                from: try anchor("from", of: table) ?? once ?? TimeAnchor(.warmup),
+                to: try anchor("to", of: table) ?? TimeAnchor(once == nil ? .heal : .end),
                 rows: try table.integer("rows", in: 1...100_000) ?? 1, rowBytes: try table.bytes("row") ?? kind.usualRowBytes,
                 columns: try table.choice("columns", Workload.Columns.self) ?? .all,
                 schema: try table.string("schema"), query: try table.string("query"),
-                confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false)
+                confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false,
+                own: own)
             guard workload.rowBytes <= 1_048_576 else { throw table.error("row", "a row may have at most 1MiB") }
             guard workload.rows * workload.rowBytes <= 268_435_456 else {
                 throw table.error("rows", "a transaction may have at most 256MiB: \(workload.rows) rows of \(workload.rowBytes) bytes")
@@ -40,6 +40,18 @@ extension ScenarioReader {
             workloads.append(workload)
         }
         return workloads
+    }
+
+    private func readKind(_ table: TableReader) throws(ScenarioError) -> (Workload.Kind, OwnWorkload?) {
+        let words = Workload.Kind.allCases.map(\.rawValue) + [OwnWorkload.kind]
+        let kinds = words.map { "\"\($0)\"" }.joined(separator: ", ")
+        guard let word = try table.string("kind") else { throw table.error(nil, "a workload needs a kind: one of \(kinds)") }
+        if word == OwnWorkload.kind { return (.upsert, try readOwnWorkload(table)) }
+        guard let kind = Workload.Kind(rawValue: word) else {
+            throw table.error("kind", "kind = \"\(word)\" is none of \(kinds)", suggestion: Spelling.nearest(to: word, among: words))
+        }
+        for key in Self.ownWorkloadKeys where table[key] != nil { throw table.error(key, "only a workload of kind sql has \(key)") }
+        return (kind, nil)
     }
 
     /// Keys that mean something for other kinds only.
@@ -84,7 +96,7 @@ extension ScenarioReader {
 
     /// What workloads must not do to each other.
     func validateTogether(_ scenario: Scenario) throws(ScenarioError) {
-        for (index, workload) in scenario.workloads.enumerated() {
+        for (index, workload) in scenario.workloads.enumerated() where workload.own == nil {
             let path: [PathStep] = [.key("workload"), .index(index)]
             let shape = scenario.tables[workload.shape]
             switch workload.kind {

@@ -89,11 +89,12 @@ package struct ScenarioReader {
         let schema = try readSchema(for: workloads)
         var probes: [SchemaProbe] = []
         let tables = try readTables(schema, faults, &workloads, &probes)
-        let scenario = Scenario(
+        var scenario = Scenario(
             name: name, about: about, duration: run.duration, warmup: run.warmup, drain: run.drain, seeds: run.seeds, topology: topology,
             links: links, node: node, nodeOverrides: overrides, schema: schema, workloads: workloads, faults: faults,
-            checks: try readChecks(), chaos: try readChaos(), swarm: try readSwarm(), tables: tables, file: source.file,
-            probe: probes.first { $0.schema == schema })
+            checks: try readChecks(), rules: try readRules(), chaos: try readChaos(), swarm: try readSwarm(), tables: tables,
+            file: source.file, probe: probes.first { $0.schema == schema })
+        try rehearse(&scenario, &probes)
         try validate(scenario)
         try validateTogether(scenario)
         try validateShortCuts(scenario)
@@ -180,7 +181,7 @@ package struct ScenarioReader {
         _ schema: [SchemaFile], _ faults: [Fault], _ workloads: inout [Workload], _ probes: inout [SchemaProbe]
     ) throws(ScenarioError) -> [WorkloadTable] {
         var shapes: [WorkloadTable] = []
-        for index in workloads.indices {
+        for index in workloads.indices where workloads[index].own == nil {
             let path: [PathStep] = [.key("workload"), .index(index)]
             var files = schema
             if let id = workloads[index].schema {
@@ -206,7 +207,7 @@ package struct ScenarioReader {
     }
 
     /// Each schema is probed once.
-    private func probe(_ schema: [SchemaFile], _ probes: inout [SchemaProbe]) throws(StoreError) -> SchemaProbe {
+    func probe(_ schema: [SchemaFile], _ probes: inout [SchemaProbe]) throws(StoreError) -> SchemaProbe {
         if let known = probes.first(where: { $0.schema == schema }) { return known }
         probes.append(try SchemaProbe(schema))
         return probes[probes.count - 1]

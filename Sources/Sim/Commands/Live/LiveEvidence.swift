@@ -22,6 +22,9 @@ package struct LiveEvidence: Sendable {
     package var tables: [Tables?] = []
     /// By agent what the verification of its database found after the end; nil where there was none.
     package var verification: [[String]?] = []
+    /// What the agents answered to the checks in SQL, and what became of the clients of workloads of kind `sql`.
+    package var rules: RuleBoard?
+    package var tally: OwnTally?
     package var network = Network()
     /// What went wrong with agents that no fault asked for, a sentence each.
     package var incidents: [String] = []

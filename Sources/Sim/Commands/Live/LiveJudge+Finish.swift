@@ -40,6 +40,9 @@ extension LiveJudge {
             results[index].valid = true
             results[index].detail = "not judged: \(reason)"
         }
+        results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
+        results += evidence.tally?.results ?? []
+        if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
         results += ownChecks() + referee.idleFaults
         recorder.sent(all: timings.messages, violation: referee.checks.firstViolation?.nanoseconds, leftOut: timings.messagesLeftOut)
         var report = SimulationReport(

@@ -42,6 +42,13 @@ extension Scenario {
             result.workloads[index].from = moment(workloads[index].from)
             result.workloads[index].to = moment(workloads[index].to)
         }
+        for index in rules.indices {
+            switch rules[index].timing {
+            case .always(let after): result.rules[index].timing = .always(after: moment(after))
+            case .eventually(let after, let within): result.rules[index].timing = .eventually(after: moment(after), within: within)
+            case .atRest: break
+            }
+        }
         result.checks = checks.map { check in
             if case .eventually(let goal, let after, let within) = check {
                 .eventually(goal, after: moment(after), within: within)
@@ -157,6 +164,12 @@ extension Scenario {
             workload.at = at
             return workload
         }
+        result.rules = rules.compactMap { rule in
+            var rule = rule
+            guard let at = renumbered(rule.at).first else { return nil }
+            rule.at = at
+            return rule
+        }
         result.links = links.compactMap { link in
             var link = link
             guard let from = renumbered(link.from).first, let to = renumbered(link.to).first else { return nil }
@@ -189,6 +202,7 @@ extension Scenario {
             }
         }
         for workload in workloads { if case .nodes(let range) = workload.at { needed.append(range.lowerBound) } }
+        for rule in rules { if case .nodes(let range) = rule.at { needed.append(range.lowerBound) } }
         var named: [Int] = []
         for node in needed + others where node < topology.nodes && !named.contains(node) { named.append(node) }
         return named

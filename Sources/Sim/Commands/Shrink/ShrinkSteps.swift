@@ -47,7 +47,11 @@ enum ShrinkStep: String, CaseIterable {
     }
 
     private func checks(_ scenario: Scenario, _ violated: String) -> [Scenario] {
-        [Self.changed(scenario) { $0.checks.removeAll { $0.name != violated } }].compactMap(\.self)
+        let candidate = Self.changed(scenario) { candidate in
+            candidate.checks.removeAll { $0.name != violated }
+            candidate.rules.removeAll { $0.name != violated }
+        }
+        return [candidate].compactMap(\.self)
     }
 
     private func duration(_ scenario: Scenario) -> [Scenario] {
@@ -90,7 +94,7 @@ enum ShrinkStep: String, CaseIterable {
 
     private func load(_ scenario: Scenario) -> [Scenario] {
         var candidates: [Scenario?] = []
-        for index in scenario.workloads.indices {
+        for index in scenario.workloads.indices where scenario.workloads[index].own?.isOnce != true {
             candidates.append(
                 Self.changed(scenario) {
                     $0.workloads[index].rows = 1

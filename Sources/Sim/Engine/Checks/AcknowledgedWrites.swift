@@ -16,7 +16,7 @@ import PatinaSimScenario
 ///
 /// Not verified, because no record outside of the merge can know it: which of several concurrent writes by different nodes has to win.
 /// That all nodes agree on the winner is what `converged` says; that it is the right one is tested against recorded vectors.
-/// Rows of tables that no workload writes are not looked at.
+/// Rows of tables that no workload writes, or that one of kind `sql` does, are not looked at.
 package struct AcknowledgedWrites {
     package struct Entry {
         package let host: Int

@@ -126,6 +126,9 @@ package struct CheckBoard {
 
     private mutating func violation(at now: Instant) { firstViolation = firstViolation ?? now }
 
+    /// A check that is judged elsewhere failed then.
+    package mutating func violatedElsewhere(at time: Instant) { firstViolation = min(firstViolation ?? time, time) }
+
     // MARK: Always
 
     /// An invariant does not hold. The first violation is kept.

@@ -82,7 +82,8 @@ extension Referee {
 
     private func wrongRow<Cluster: ClusterView>(at node: Cluster.Observed, in cluster: Cluster) throws(UnreadableContent) -> String? {
         for (index, table) in scenario.tables.enumerated() {
-            guard let key = table.keys.first else { continue }
+            // What SQL of one's own writes carries no marks.
+            guard let key = table.keys.first, !scenario.ownTables.contains(where: { $0.name == table.name }) else { continue }
             var rows: [(key: UInt64, marks: [UInt64])] = []
             var hasStranger = false
             let isJudged = try cluster.visitRows(ofTable: index, at: node) { row in

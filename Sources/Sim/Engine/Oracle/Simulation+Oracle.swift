@@ -74,7 +74,7 @@ extension Simulation {
         let reader = try store.makeReader()
         defer { reader.close() }
         for (index, table) in outcome.tables.enumerated() where table.name != PauseSwitches.table {
-            guard let shape = workloads.tables.first(where: { $0.name == table.name }) else {
+            guard let shape = scenario.writtenTables.first(where: { $0.name == table.name }) else {
                 return "table \(table.name) was written and no workload writes it"
             }
             guard losses.isWhole(table.name, at: host.index), let copy = try TableCopy(of: table.name, in: reader) else { continue }

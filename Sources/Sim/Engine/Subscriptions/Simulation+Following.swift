@@ -24,6 +24,8 @@ extension Simulation {
 
     /// Looks at the results soon, if somebody follows them.
     func scheduleTurn(at host: Host) {
+        // Whatever may have changed rows comes by here.
+        if ownSQL != nil { askRules(changed: host) }
         guard let followed = host.process?.followed, !followed.isScheduled else { return }
         followed.isScheduled = true
         heap.push(.subscriptionTurn(host: host.index, life: host.life), at: (clock.now + Self.turnDelay).nanoseconds)

@@ -42,7 +42,7 @@ extension Fault {
 extension ScenarioReader {
     /// A pause of a table that nobody writes would show nothing.
     func validatePauses(of scenario: Scenario) throws(ScenarioError) {
-        let names = scenario.tables.map(\.name)
+        let names = scenario.writtenTables.map(\.name)
         for (index, fault) in scenario.faults.enumerated() {
             for name in fault.pausedTables where !names.contains(name) {
                 throw source.error(

@@ -31,6 +31,11 @@ package struct WorkloadPlan {
                 subscribers += Self.subscribers(workload, at: nodes, from: from, to: to)
                 continue
             }
+            if let statements = workload.own {
+                let script = OwnScript(statements, index: index, keys: workload.keys, nodes: nodes)
+                sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
+                continue
+            }
             let writer = TableWriter(workload, table: table, shape: tables[table])
             let script: any WorkloadScript =
                 switch workload.kind {

@@ -5,10 +5,12 @@ import PatinaStore
 package struct PlannedTransaction {
     /// Index of the node.
     package let node: Int
-    package private(set) var statements: [Statement] = []
+    package var statements: [Statement] = []
     package private(set) var rows: [RowWrite] = []
     /// In place of a transaction: nodes get another schema.
     package var schema: SchemaStep?
+    /// Of a workload of kind `sql`: the engine gets the statements from it when it is their time.
+    package var own: OwnTransaction?
     /// How many others are asked for.
     package fileprivate(set) var confirmations = 0
 
@@ -57,6 +59,7 @@ package struct WorkloadSource {
     private let interval: Duration
     private let confirmations: Int
     private let end: Instant
+    private let isOnce: Bool
     private var script: any WorkloadScript
     private var random: Random
     /// The stream has ended; what is left is to close it.
@@ -72,11 +75,12 @@ package struct WorkloadSource {
         self.random = random
         end = to
         next = from
-        advance()
+        isOnce = workload.own?.isOnce ?? false
+        if !isOnce { advance() }
     }
 
     private mutating func advance() {
-        guard let last = next, closing == nil else {
+        guard let last = next, closing == nil, !isOnce else {
             next = nil
             return
         }

@@ -1,0 +1,166 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// The checks in SQL and how they stand. An engine asks the nodes, and tells what they answered; all judging is done here.
+///
+/// Not verified: what a node holds between two questions. The simulator asks after each change; a live run can only ask often.
+package struct RuleBoard: Sendable {
+    /// What became of a question.
+    package enum Reply: Sendable {
+        case rows(QueryAnswer)
+        /// The query cannot be run on these rows.
+        case failure(String)
+        /// The node is down, or cannot answer for a reason that is not the query's.
+        case silence
+    }
+
+    private struct Entry {
+        let rule: OwnRule
+        let nodes: [Int]
+        /// Nil: its time does not come in this run.
+        var window: ClosedRange<Instant>?
+        /// The last one of each node.
+        var replies: [Reply]
+        /// Set once it can change no more.
+        var verdict: (valid: Bool, detail: String)?
+        var looks = 0
+    }
+
+    /// Rows that a failure shows, and bytes of each value.
+    private static let rowsShown = 5
+    private static let bytesShown = 60
+
+    private var entries: [Entry] = []
+    /// When a rule was first seen to be broken, other than at rest.
+    package private(set) var firstViolation: Instant?
+
+    package init(scenario: Scenario, faults: FaultPlan) {
+        let (end, count) = (Instant.zero + scenario.duration, scenario.topology.nodes)
+        // Nothing is drawn: the selectors are fixed.
+        var unused = Random(seed: 0)
+        for rule in scenario.rules {
+            let nodes = rule.at.choose(from: scenario.topology, taken: [Bool](repeating: false, count: count), using: &unused)
+            var entry = Entry(rule: rule, nodes: nodes, replies: [Reply](repeating: .silence, count: count))
+            let begin = rule.timing.after.map { faults.time(of: $0).map { max(.zero, $0) } } ?? end
+            if let begin, begin <= end { entry.window = begin...end }
+            if case .eventually(let after, let within) = rule.timing {
+                entry.window = entry.window.map { $0.lowerBound...min(end, $0.lowerBound + within) }
+                if faults.neverEnds(after) { entry.verdict = (false, "\(after.text) never comes: the fault strikes and does not end") }
+            }
+            entries.append(entry)
+        }
+    }
+
+    /// When all nodes have to be asked, besides at the end: windows open and close then. Ascending.
+    package var moments: [Instant] {
+        entries.filter { $0.rule.timing != .atRest }.compactMap(\.window).flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
+    }
+
+    /// The rules that want answers now, and from whom.
+    ///
+    /// - Parameter isEnd: the run is over, and nothing more happens.
+    package func due(at now: Instant, isEnd: Bool = false) -> [(rule: Int, question: Statement, nodes: [Int])] {
+        entries.enumerated().compactMap { index, entry in
+            guard entry.verdict == nil, let window = entry.window, now >= window.lowerBound, isEnd || entry.rule.timing != .atRest else {
+                return nil
+            }
+            return (index, entry.rule.question, entry.nodes)
+        }
+    }
+
+    package mutating func hear(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
+
+    /// Looks at a rule by what the nodes answered last.
+    package mutating func judge(_ rule: Int, at now: Instant) {
+        let entry = entries[rule]
+        guard entry.verdict == nil, let window = entry.window else { return }
+        let finding = Self.finding(entry)
+        if finding != .nobody { entries[rule].looks += 1 }
+        switch (entry.rule.timing, finding) {
+        case (.eventually, .nothing):
+            entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
+        case (.eventually, .offence), (.eventually, .nobody):
+            guard now >= window.upperBound else { return }
+            let reason = if case .offence(let what) = finding { what } else { "no node is live" }
+            let length = Quantity.print(window.upperBound - window.lowerBound)
+            entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(reason)")
+        case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
+        case (_, .nothing), (_, .nobody): break
+        }
+        if entries[rule].verdict?.valid == false, entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
+    }
+
+    private enum Finding: Equatable {
+        case nothing, nobody
+        case offence(String)
+        case failure(String)
+    }
+
+    private static func finding(_ entry: Entry) -> Finding {
+        var answers: [(node: Int, answer: QueryAnswer)] = []
+        for node in entry.nodes {
+            switch entry.replies[node] {
+            case .silence: continue
+            case .failure(let reason): return .failure("node:\(node) cannot run the query: \(reason)")
+            case .rows(let answer): answers.append((node, answer))
+            }
+        }
+        guard !answers.isEmpty else { return .nobody }
+        guard entry.rule.isOfWhole else {
+            let offending = answers.first { !$0.answer.rows.isEmpty }
+            return offending.map { .offence("node:\($0.node) finds what must not be, \(shown($0.answer))") } ?? .nothing
+        }
+        if let long = answers.first(where: \.answer.isCut) {
+            return .failure("node:\(long.node) answers with more than \(QueryAnswer.rowsMaximum) rows; let each sum them up")
+        }
+        do throws(StoreError) {
+            let result = try entry.rule.rows(over: answers)
+            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(shown(result))")
+        } catch {
+            return .failure("the query cannot be run on the answers: \(error)")
+        }
+    }
+
+    private static func shown(_ answer: QueryAnswer) -> String {
+        let rows = answer.rows.prefix(rowsShown).map { row in
+            "(" + zip(answer.columns, row).map { "\($0) = \(shown($1))" }.joined(separator: ", ") + ")"
+        }
+        let count = "\(answer.isCut ? "more than " : "")\(answer.rows.count) \(answer.rows.count == 1 ? "row" : "rows")"
+        return "\(count): \(rows.joined(separator: ", "))\(answer.rows.count > rowsShown ? ", …" : "")"
+    }
+
+    private static func shown(_ value: Value) -> String {
+        switch value {
+        case .null: "NULL"
+        case .integer(let number): "\(number)"
+        case .real(let number): "\(number)"
+        case .text(let text): "'\(String(decoding: text.prefix(bytesShown), as: UTF8.self))\(text.count > bytesShown ? "…" : "")'"
+        case .blob(let bytes): "x'\(hexadecimalString(bytes.prefix(bytesShown / 2)))\(bytes.count > bytesShown / 2 ? "…" : "")'"
+        }
+    }
+
+    /// The verdicts, in the order of the scenario, once the rules that are due at the end have been judged.
+    ///
+    /// - Parameter hasWrites: some transaction changed a row.
+    package func results(in cluster: some ClusterView, hasWrites: Bool) -> [SimulationReport.CheckResult] {
+        let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
+        return entries.map { entry in
+            func unjudged(_ reason: String) -> SimulationReport.CheckResult {
+                SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
+            }
+            if entry.rule.timing == .atRest, !isAtRest {
+                return unjudged("the live nodes do not have the same versions at the end; let faults and workloads end earlier (run.drain)")
+            }
+            if let verdict = entry.verdict, !verdict.valid {
+                return SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
+            }
+            guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") does not come in this run") }
+            guard entry.looks > 0 else { return unjudged("no node could be asked") }
+            guard hasWrites else { return unjudged("nothing was written") }
+            let held = entry.rule.timing == .atRest ? "no row at the end" : "no row at any of \(entry.looks) looks"
+            return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import PatinaProtocol
+import PatinaStore
+import PatinaTOML
+
+/// An empty store with one of a scenario's schemas, in which its SQL is tried before the run: a mistake is told with its line then.
+final class SQLRehearsal {
+    private let probe: SchemaProbe
+    private let store: Store
+    private let reader: StoreReader
+
+    init(_ probe: SchemaProbe) throws(StoreError) {
+        var options = StoreOptions()
+        options.simulated = true
+        options.guardsTables = false
+        options.wallClock = { 0 }
+        options.identity = ActorID(high: 0, low: 1)
+        self.probe = probe
+        store = try Store(.memory(name: StoreLocation.uniqueName("rehearsal")), options: options)
+        _ = try store.applySchema(probe.schema)
+        reader = try store.makeReader()
+    }
+
+    deinit {
+        reader.close()
+        store.close()
+    }
+
+    /// What is wrong, and with which key.
+    struct Objection: Error {
+        let key: String
+        let message: String
+        var suggestion: String?
+    }
+
+    /// - Returns: for each statement the table that it writes.
+    func rehearse(_ workload: OwnWorkload) throws(Objection) -> [WorkloadTable?] {
+        var columns: [String] = []
+        if let read = workload.read { columns = try self.columns(of: read.bound { _ in .null }, "read") }
+        let readable = columns.map { SQLTemplate.readPrefix + $0 }
+        var targets: [WorkloadTable?] = []
+        for template in workload.statements {
+            for name in template.names where name.hasPrefix(SQLTemplate.readPrefix) && !readable.contains(name) {
+                throw Objection(
+                    key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); AS gives one a name",
+                    suggestion: Spelling.nearest(to: name, among: readable))
+            }
+            do throws(StoreError) {
+                _ = try store.transact([template.bound { _ in .null }])
+            } catch {
+                if !Self.dependsOnValues(error) { throw Objection(key: "sql", message: "\(error), in: \(template.text)") }
+            }
+            let words = SQLWords(template.sql)
+            let table = probe.tables.first { $0.lowercased() == words.target }
+            if let table, let named = words.insertedColumns { try demandFixedDefaults(of: table, besides: named) }
+            targets.append(table.flatMap(probe.shape))
+        }
+        return targets
+    }
+
+    func rehearse(_ rule: OwnRule) throws(Objection) {
+        let columns = try columns(of: rule.question, rule.isOfWhole ? "each" : "query")
+        guard rule.isOfWhole else { return }
+        do throws(StoreError) {
+            _ = try rule.rows(over: [(0, QueryAnswer(columns: columns))])
+        } catch {
+            let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
+            throw Objection(key: "query", message: "\(error); beside each, query reads one table: \(table)")
+        }
+    }
+
+    private func columns(of query: Statement, _ key: String) throws(Objection) -> [String] {
+        do throws(StoreError) {
+            return try reader.prepare(query).columns
+        } catch {
+            throw Objection(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
+        }
+    }
+
+    /// The statement was understood, and did not like the NULLs that stood in for its parameters.
+    private static func dependsOnValues(_ error: StoreError) -> Bool {
+        guard case .sqlite(let code, let message, _) = error else { return false }
+        return code & 0xFF != 1 || !message.hasPrefix("no such") && message.lowercased().contains("json")
+    }
+
+    private func demandFixedDefaults(of table: String, besides named: [String]) throws(Objection) {
+        let query = Statement("SELECT name, dflt_value FROM pragma_table_info(?1) ORDER BY cid", .positional([.text(table)]))
+        for row in (try? QueryAnswer(to: query, from: reader))?.rows ?? [] {
+            guard case .text(let name) = row[0], case .text(let fallback) = row[1] else { continue }
+            let column = String(decoding: name, as: UTF8.self)
+            guard !named.contains(column.lowercased()),
+                let (what, instead) = SQLWords(String(decoding: fallback, as: UTF8.self)).nondeterminism
+            else { continue }
+            throw Objection(
+                key: "sql",
+                message: "\(table).\(column) would take its default, and \(what) is not deterministic; give it a value: \(instead)")
+        }
+    }
+}
+
+extension ScenarioReader {
+    /// Tries all SQL, which has to fit the schema of the beginning or that of a fault, and notes the tables that it writes.
+    func rehearse(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
+        guard scenario.hasOwnSQL else { return }
+        var stages: [SQLRehearsal] = []
+        for schema in [scenario.schema] + scenario.faults.map(\.schemaFiles) where !schema.isEmpty {
+            do throws(StoreError) { stages.append(try SQLRehearsal(try probe(schema, &probes))) } catch {
+                throw top.error("schema", "the schema is refused: \(error)")
+            }
+        }
+        func attempt<T>(at path: [PathStep], _ body: (SQLRehearsal) throws(SQLRehearsal.Objection) -> T) throws(ScenarioError) -> T {
+            var objections: [SQLRehearsal.Objection] = []
+            for stage in stages {
+                do throws(SQLRehearsal.Objection) { return try body(stage) } catch { objections.append(error) }
+            }
+            throw source.error(at: path + [.key(objections[0].key)], objections[0].message, suggestion: objections[0].suggestion)
+        }
+        for (index, workload) in scenario.workloads.enumerated() {
+            guard let own = workload.own else { continue }
+            let targets = try attempt(at: [.key("workload"), .index(index)]) { stage throws(SQLRehearsal.Objection) in
+                try stage.rehearse(own)
+            }
+            scenario.workloads[index].own?.targets = targets.map { $0?.name }
+            for case let table? in targets where !scenario.ownTables.contains(table) { scenario.ownTables.append(table) }
+        }
+        for (table, rule) in zip(try checkTables().filter(Self.isRule), scenario.rules) {
+            try attempt(at: table.path) { stage throws(SQLRehearsal.Objection) in try stage.rehearse(rule) }
+        }
+    }
+}

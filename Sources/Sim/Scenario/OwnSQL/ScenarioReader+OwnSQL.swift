@@ -1,0 +1,117 @@
+import PatinaProtocol
+import PatinaTOML
+
+/// Workloads and checks in SQL, as far as they can be read without the schema.
+extension ScenarioReader {
+    // MARK: [[workload]]
+
+    static let ownWorkloadKeys = ["sql", "read", "think", "once"]
+
+    func readOwnWorkload(_ table: TableReader) throws(ScenarioError) -> OwnWorkload {
+        for key in ["table", "rows", "row", "columns", "schema", "query", "preloaded"] where table[key] != nil {
+            throw table.error(key, "a workload of kind sql has no \(key): its statements stand in sql, and a query before them in read")
+        }
+        let isOnce = table["once"] != nil
+        for key in ["rate", "every", "from", "to"] where isOnce && table[key] != nil {
+            throw table.error(key, "once names the time of the only transaction, so there is no \(key)")
+        }
+        let statements = try templates("sql", of: table)
+        guard !statements.isEmpty else { throw table.error(nil, "a workload of kind sql needs sql: the statements of its transaction") }
+        let read = try query("read", of: table)
+        if read == nil, table["think"] != nil { throw table.error("think", "think is the time between read and sql, and there is no read") }
+        let workload = OwnWorkload(
+            read: read, think: try table.durationRange("think") ?? .zero ... .zero, statements: statements, isOnce: isOnce)
+        if let read { try validateNames(in: read, of: workload, "read", table) }
+        for statement in statements { try validateNames(in: statement, of: workload, "sql", table) }
+        return workload
+    }
+
+    private func validateNames(
+        in template: SQLTemplate, of workload: OwnWorkload, _ key: String, _ table: TableReader
+    ) throws(ScenarioError) {
+        let known = SQLTemplate.builtIn + workload.draws.map(\.name)
+        for name in template.names {
+            if name.hasPrefix(SQLTemplate.readPrefix) {
+                guard key == "sql", workload.read != nil else {
+                    throw table.error(key, "{\(name)} is a column of a query that was asked before, in read; there is none")
+                }
+            } else if !known.contains(name) {
+                throw table.error(
+                    key, "{\(name)} is none of \(known.joined(separator: ", ")); {\(name): 1..100} or {\(name): a b c} would draw it",
+                    suggestion: Spelling.nearest(to: name, among: known))
+            } else if known.count(where: { $0 == name }) > 1 {
+                throw table.error(key, "{\(name)} is drawn in two ways; a name has one value in a transaction, so give the other its own")
+            }
+        }
+        let openings = (known + ["n", "choice"]).flatMap { ["{\($0)}", "{\($0):"] } + ["{\(SQLTemplate.readPrefix)"]
+        for string in SQLWords(template.sql).strings where openings.contains(where: { string.contains($0) }) {
+            throw table.error(key, "'\(string)': parameters are bound, not pasted, so none stands in quotes; join them: 'user-' || {key}")
+        }
+    }
+
+    private func templates(_ key: String, of table: TableReader) throws(ScenarioError) -> [SQLTemplate] {
+        var templates: [SQLTemplate] = []
+        for text in try table.strings(key) ?? [] {
+            do throws(Condition.Mistake) { templates += try SQLTemplate.all(in: text) } catch { throw table.error(key, error.message) }
+        }
+        for template in templates {
+            guard let (what, instead) = SQLWords(template.sql).nondeterminism else { continue }
+            throw table.error(key, "\(what) is not deterministic, so a seed would not give the same run again; \(instead)")
+        }
+        return templates
+    }
+
+    private func query(_ key: String, of table: TableReader) throws(ScenarioError) -> SQLTemplate? {
+        guard table[key] != nil else { return nil }
+        let templates = try templates(key, of: table)
+        guard templates.count == 1 else { throw table.error(key, "\(key) is one SELECT, not \(templates.count) statements") }
+        return templates[0]
+    }
+
+    // MARK: [[check]]
+
+    static let ruleKeys = ["at-rest", "query", "each", "at", "name"]
+
+    static func isRule(_ table: TableReader) -> Bool {
+        ["at-rest", "query", "each"].contains { table[$0] != nil } || ["always", "eventually"].contains { table[$0] == .string("empty") }
+    }
+
+    func readRules() throws(ScenarioError) -> [OwnRule] {
+        var rules: [OwnRule] = []
+        for table in try checkTables() where Self.isRule(table) {
+            let timing = try readTiming(table)
+            guard let query = try plainQuery("query", of: table) else {
+                throw table.error(nil, "\"empty\" needs query: a SELECT of the rows that must not exist")
+            }
+            let rule = OwnRule(
+                title: try table.string("name") ?? "rule \(rules.count + 1)", timing: timing,
+                at: try selector("at", of: table, fixed: true) ?? .all, each: try plainQuery("each", of: table), query: query)
+            guard !rules.contains(where: { $0.name == rule.name }) else { throw table.error("name", "two checks are called \(rule.name)") }
+            rules.append(rule)
+        }
+        return rules
+    }
+
+    private func readTiming(_ table: TableReader) throws(ScenarioError) -> OwnRule.Timing {
+        let present = ["always", "eventually", "at-rest"].filter { table[$0] != nil }
+        guard present.count == 1, let quantifier = present.first, table[quantifier] == .string("empty") else {
+            throw table.error(present.first, "a check with a query has exactly one of always, eventually, at-rest, and that is \"empty\"")
+        }
+        let times = quantifier == "always" ? ["after"] : quantifier == "eventually" ? ["after", "within"] : []
+        for key in table.keys where key != quantifier && !Self.ruleKeys.contains(key) && !times.contains(key) {
+            throw table.error(key, "\(quantifier) = \"empty\" has no \(key)\(key == "where" ? "; at names the nodes that are asked" : "")")
+        }
+        if quantifier == "at-rest" { return .atRest }
+        let after = try anchor("after", of: table)
+        if quantifier == "always" { return .always(after: after ?? TimeAnchor(.beginning)) }
+        guard let after else { throw table.error(nil, "eventually needs after: \(TimeAnchor.example)") }
+        guard let within = try table.duration("within") else { throw table.error(nil, "eventually needs within, like \"5s\"") }
+        return .eventually(after: after, within: within)
+    }
+
+    private func plainQuery(_ key: String, of table: TableReader) throws(ScenarioError) -> String? {
+        guard let template = try query(key, of: table) else { return nil }
+        guard template.names.isEmpty else { throw table.error(key, "{\(template.names[0])}: the query of a check has no parameters") }
+        return template.text
+    }
+}

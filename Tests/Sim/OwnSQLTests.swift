@@ -1,0 +1,187 @@
+// Goal: transactions and rules in SQL do what the manual says, mistakes in them are told with their line, and the mistakes of applications
+// fail and hold as their page says.
+// Method: small scenarios whose rules show what was written; the files of scenarios/mistakes with their first seed.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaSim
+@testable import PatinaSimScenario
+
+@Suite struct OwnSQLTests {
+    private static let head = """
+        format = 1
+        name = "own"
+        about = "Two nodes for tests."
+        [run]
+        duration = "4s"
+        warmup = "1s"
+        drain = "2s"
+        [topology]
+        nodes = 2
+        join = { via = "first", over = "10ms" }
+        [schema]
+        sql = '''
+        CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, a, b);
+        CREATE TABLE stamped (id INTEGER NOT NULL PRIMARY KEY, made TEXT DEFAULT CURRENT_TIMESTAMP);
+        '''
+
+        """
+    private static let workload = "[[workload]]\nkind = \"sql\"\nrate = \"30/s\"\n"
+    private static let insertion = workload + "sql = \"INSERT INTO t (id, a) VALUES ({id}, {node})\"\n"
+    private static let atRest = "[[check]]\nat-rest = \"empty\"\n"
+    private static let harmless = atRest + "query = \"SELECT 1 WHERE 0\"\n"
+
+    private func scenario(_ text: String) throws -> Scenario { try Scenario.parse(Self.head + text, file: "own.toml") }
+    private func run(_ text: String) throws -> SimulationReport { Simulation(scenario: try scenario(text), seed: 1).run() }
+
+    @Test("own SQL: a mistake of applications fails as written, and holds when repaired", arguments: ScenarioLibrary.files(in: "mistakes"))
+    func mistakes(name: String) throws {
+        let path = "\(ScenarioLibrary.root)mistakes/\(name).toml"
+        let scenario = try Scenario.load(path: path)
+        let report = Simulation(scenario: scenario, seed: 1).run()
+        let declared = try FileAccess.read(path).split(separator: "\n").filter { $0.hasPrefix("# fails: ") }.map { String($0.dropFirst(9)) }
+        #expect(declared.count == (name.hasSuffix("-repaired") ? 0 : 1))
+        #expect(report.checks.filter { !$0.valid }.map(\.name) == declared, "\(report.failures)")
+        #expect(report.checks.allSatisfy { $0.isJudged })
+        #expect(try Scenario.parse(scenario.canonical, file: path).hash == scenario.hash)
+        #expect(try FileAccess.read(ScenarioLibrary.root + "../docs/mistakes.md").contains("mistakes/\(name).toml"))
+    }
+
+    @Test(
+        "own SQL: each kind of rule objects, and says where, when and to which rows",
+        arguments: [
+            ("rule-always", "node:2 finds what must not be, 1 row: (id = 1)"),
+            ("rule-eventually", "not within 1s after 2.000000s: node:0 finds what must not be, 1 row: (notes = 0)"),
+            ("rule-at-rest", "at 8.000000s node:0 finds"), ("rule-of-the-whole", "1 row: (node = 0, notes = "),
+            ("statement-fails", "cannot run workload.0: malformed JSON"),
+        ])
+    func objections(name: String, words: String) throws {
+        let simulation = Simulation(scenario: try Scenario.load(path: "\(ScenarioLibrary.root)negative/\(name).toml"), seed: 1)
+        let report = simulation.run()
+        #expect(report.checks.filter { !$0.valid }.map(\.name) == (try NegativeScenarios.fails(name)))
+        #expect(report.failures.contains(words), "\(report.failures)")
+        #expect(simulation.referee.checks.firstViolation != nil)
+    }
+
+    @Test("own SQL: parameters are bound, a name is one value, and the checks of the merge look at own tables too")
+    func parameters() throws {
+        let report = try run(
+            Self.workload + """
+                sql = '''
+                INSERT INTO t (id, a) VALUES ({id}, {choice: it's x;--}); -- a comment; with {braces}
+                INSERT INTO t (id, a, b) VALUES (-{id}, {n: -2..2}, '{};' || {n})
+                '''
+                \(Self.atRest)query = '''SELECT count(DISTINCT a) AS drawn FROM t HAVING drawn <> 7'''
+                \(Self.atRest)query = '''SELECT * FROM t WHERE iif(id > 0, a NOT IN ('it''s', 'x;--'), abs(a) > 2 OR b <> '{};' || a)'''
+                [[check]]
+                always = "matches-oracle"
+                [[check]]
+                always = "no-acked-write-lost"
+                """)
+        #expect(report.valid && report.checks.count == 5 && report.checks.allSatisfy { $0.isJudged }, "\(report.failures)")
+    }
+
+    @Test("own SQL: a client writes what it has read after it has thought, and nothing without a row")
+    func reading() throws {
+        let once = "[[workload]]\nkind = \"sql\"\nonce = \"1s\"\n"
+        let report = try run(
+            """
+            \(once)read = "SELECT {elapsed} AS began"
+            think = "250ms"
+            sql = "INSERT INTO t VALUES (1, {read.began}, {elapsed})"
+            \(once)read = "SELECT 1 WHERE 0"
+            sql = "INSERT INTO t (id) VALUES (2)"
+            \(Self.atRest)query = "SELECT * FROM t"
+            """)
+        #expect(report.checks[0].detail.hasSuffix("1 row: (id = 1, a = 1000, b = 1250)"), "\(report.failures)")
+        #expect(report.checks[1].detail == "workload.0: 1 changed rows, 0 did not; workload.1: 0 changed rows, 1 did not")
+    }
+
+    @Test("own SQL: a constraint takes the whole transaction back, and is no failure")
+    func constraint() throws {
+        let report = try run(
+            Self.workload + "at = \"node:0\"\nsql = [\"INSERT INTO t (id) VALUES ({id})\", \"INSERT INTO t (id) VALUES (0)\"]\n"
+                + Self.atRest + "query = \"SELECT count(*) AS n FROM t HAVING n <> 2\"")
+        #expect(report.valid && report.checks[1].detail.hasSuffix("met a constraint"), "\(report.checks)")
+    }
+
+    @Test("own SQL: a rule is not judged without writes, nor at rest while nodes differ")
+    func unjudged() throws {
+        #expect(try run(Self.harmless).checks[0].detail == "not judged: nothing was written")
+        let cut = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
+        let result = try run(Self.insertion + cut + Self.harmless).checks[0]
+        #expect(!result.isJudged && result.detail.contains("do not have the same versions"))
+    }
+
+    @Test("own SQL: nodes that crash, stand still and lose power answer again afterwards", arguments: ["crash", "pause", "power-loss"])
+    func faults(kind: String) throws {
+        let report = try run(
+            Self.workload + """
+                read = "SELECT count(*) AS n FROM t"
+                think = "20ms"
+                sql = "INSERT INTO t (id, a) VALUES ({id}, {read.n})"
+                [[fault]]
+                id = "away"
+                kind = "\(kind)"
+                select = "node:1"
+                at = "1300ms"
+                for = "300ms"
+                [[check]]
+                eventually = "empty"
+                after = "away.end"
+                within = "2s"
+                at = "node:1"
+                query = "SELECT 1 WHERE (SELECT count(*) FROM t) < 15"
+                """)
+        #expect(report.valid && report.checks.allSatisfy { $0.isJudged }, "\(report.checks)")
+    }
+
+    @Test("own SQL: a failure is shrunk to less that breaks the same rule")
+    func shrinking() throws {
+        var command = ShrinkCommand(source: ScenarioLibrary.root + "mistakes/job-taken-twice.toml")
+        command.runs = 12
+        let outcome = try command.run { _ in }
+        #expect(outcome.violated == "always empty (a job runs once)" && outcome.scenario.rules.count == 1 && outcome.after.faults == 0)
+        #expect(!Simulation(scenario: try Scenario.parse(outcome.text, file: "small.toml"), seed: outcome.seed).run().valid)
+    }
+
+    /// The last line of each is the wrong one.
+    private static let refusals: [(String, String)] =
+        [
+            ("UPDATE t SET a = random()", "random() is not deterministic"), ("UPDATE t SET a = CURRENT_TIMESTAMP", "{now}"),
+            ("UPDATE t SET a = datetime('NOW')", "'now' is not"), ("UPDATE t SET a = unixepoch()", "without a time"),
+            ("UPDATE t SET a = strftime('%s')", "without a time"), ("UPDATE t SET a = date(b, 'localtime')", "time zone"),
+            ("INSERT INTO stamped (id) VALUES (1)", "stamped.made would take its default"),
+            ("UPDATE t SET a = {kye}", "did you mean \"key\""), ("UPDATE t SET a = 'user-{key}'", "bound, not pasted"),
+            ("UPDATE t SET a = {n: 1..2}, b = {n: 1..3}", "drawn in two ways"), ("UPDATE t SET a = {n: 3..1}", "smaller one first"),
+            ("UPDATE t SET a = {n:}", "nothing to draw"), ("UPDATE t SET a = {key", "not closed"), ("UPDATE t SET a = {}", "is none of"),
+            ("UPDATE t SET a = ?1", "in braces"), ("UPDATE t SET a = {read.a}", "there is none"), ("UPDATE t SET c = 1", "no such column"),
+            ("UPDATE {choice: t} SET a = 1", "syntax error"), ("DROP TABLE t", "DROP TABLE t"),
+        ].map { (harmless + workload + "sql = \"\($0.0)\"", $0.1) } + others
+
+    private static let others: [(String, String)] = [
+        (harmless + workload + "read = \"SELECT id FROM t\"\nsql = \"DELETE FROM t WHERE id = {read.di}\"", "the columns of read are id"),
+        (harmless + insertion + "read = \"DELETE FROM t\"", "must be a SELECT"), (harmless + insertion + "think = \"1s\"", "no read"),
+        (harmless + "[[workload]]\nkind = \"upsert\"\nsql = \"SELECT 1\"", "only a workload of kind sql"),
+        (atRest + "query = \"SELECT * FROM u\"", "no such table"), (atRest + "query = \"SELECT {key}\"", "no parameters"),
+        (atRest + "query = \"SELECT 1; SELECT 2\"", "one SELECT"), (harmless + "at = \"node:2\"", "numbered from 0 to 1"),
+        (atRest + "each = \"SELECT a FROM t\"\nquery = \"SELECT * FROM t\"", "answers (node, a)"), (harmless + "within = \"1s\"", "has no"),
+        (harmless + "[[check]]\neventually = \"converged\"\nwithin = \"1s\"\nafter = \"none.end\"", "no fault"),
+    ]
+
+    @Test("own SQL: what cannot run, or would run differently each time, is refused with its line", arguments: refusals)
+    func refused(text: String, words: String) throws {
+        let error = try #require(throws: ScenarioError.self) { _ = try scenario(text) }
+        #expect("\(error)".contains(words), "\(error)")
+        #expect(error.line == (Self.head + text).split(separator: "\n", omittingEmptySubsequences: false).count, "\(error)")
+    }
+
+    @Test("own SQL: what only looks like the clock is taken")
+    func taken() throws {
+        let statement = "INSERT INTO stamped (id, made) VALUES ({id}, 'now' || 'random()' || datetime({now} / 1000, 'unixepoch'))"
+        let rule = "query = \"SELECT * FROM stamped WHERE made NOT LIKE 'nowrandom()2026-01-01 00:00:0_'\""
+        let report = try run(Self.workload + "sql = \"\(statement)\"\n" + Self.atRest + rule)
+        #expect(report.valid && report.checks[0].isJudged, "\(report.checks)")
+    }
+}

@@ -99,6 +99,10 @@ import Testing
         }
         let comparison = try CompareCommand.run(path, "\(path)/run-2", floor: "\(path)/run-3/metrics.json")
         #expect(comparison.left.runs.count == 3 && comparison.right.runs.count == 1 && comparison.floor?.runs.count == 1)
+        #expect(!comparison.warnings.contains { $0.contains("unusable") })
+        try FileAccess.write(Array(#"{"usable": false, "shortcomings": ["the relay was late"]}"#.utf8), to: "\(path)/run-2/report.json")
+        let void = try CompareCommand.run(path, "\(path)/run-2").warnings.filter { $0.hasSuffix("the relay was late") }
+        #expect(void.count == 2 && void[0].contains("1 of its 3 runs are unusable") && void[1].contains("its run is unusable"))
         try FileAccess.makeDirectory("\(path)/none")
         #expect(throws: ScenarioError.self) { try CompareCommand.run(path, "\(path)/none") }
         #expect(throws: ScenarioError.self) { try CompareCommand.run(path, "\(path)/nowhere") }

@@ -78,7 +78,7 @@ package enum FileAccess {
     }
 
     /// `path` as seen from the directory of `file`, unless it is absolute.
-    static func resolve(_ path: String, besides file: String) -> String {
+    package static func resolve(_ path: String, besides file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.utf8.lastIndex(of: UInt8(ascii: "/")) else { return path }
         return String(file[...slash]) + path
     }

@@ -45,6 +45,12 @@ public enum CompareCommand {
                 throw ScenarioError(file: file, line: nil, message: "no metrics of a run: \(error)")
             }
         }
-        return Comparison.Side(name: path, runs: runs)
+        return Comparison.Side(name: path, runs: runs, shortcomings: files.compactMap(shortcoming))
+    }
+
+    /// Why the run of a `metrics.json` was unusable, as the report beside it says; nil when it was not, or there is none.
+    private static func shortcoming(of file: String) -> String? {
+        guard let text = try? FileAccess.read(FileAccess.resolve("report.json", besides: file)) else { return nil }
+        return try? JSONDocument.parse(text).required("shortcomings").elements().first?.string()
     }
 }

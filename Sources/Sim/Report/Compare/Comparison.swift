@@ -7,6 +7,8 @@ public struct Comparison: Hashable, Sendable {
     public struct Side: Hashable, Sendable {
         public var name: String
         public var runs: [MetricsDocument]
+        /// For each live run that was unusable, why.
+        var shortcomings: [String] = []
 
         package var engine: String {
             let engines = MetricsDocument.Engine.allCases.filter { engine in runs.contains { $0.engine == engine } }.map(\.rawValue)
@@ -101,6 +103,11 @@ public struct Comparison: Hashable, Sendable {
         var warnings: [String] = []
         let hashes = Set((left.runs + right.runs).map(\.scenarioHash))
         if hashes.count > 1 { warnings.append("the runs are of \(hashes.count) different scenarios") }
+        for side in [left, right] + (floor.map { [$0] } ?? []) {
+            guard let first = side.shortcomings.first else { continue }
+            let which = side.runs.count == 1 ? "its run is" : "\(side.shortcomings.count) of its \(side.runs.count) runs are"
+            warnings.append("\(side.name): \(which) unusable, because the machine did not keep up: \(first)")
+        }
         for side in [left, right] where side.runs.count < 10 {
             warnings.append("\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"): fewer than 10 are no evidence")
         }

@@ -95,8 +95,8 @@ package struct ReportPage {
                 + "<td class=\"number\">\(datagrams)</td><td>\(Markup.escape(fault.shortfall ?? ""))</td></tr>"
         }
         return
-            "<h2>Faults</h2><table id=\"faults\"><tr><th>fault</th><th>kind</th><th>nodes</th><th>strikes</th><th>lasted</th>"
-            + "<th>datagrams</th><th></th></tr>"
+            "<h2>Faults</h2><table id=\"faults\"><tr><th>fault</th><th>kind</th><th>nodes</th>"
+            + "<th class=\"number\">strikes</th><th class=\"number\">lasted</th><th class=\"number\">datagrams</th><th></th></tr>"
             + "\(rows.joined(separator: "\n"))</table>\n"
     }
 
@@ -114,7 +114,7 @@ package struct ReportPage {
             return "<tr><td>\(Markup.escape(strikes.point))</td><td>\(Markup.escape(summary))</td>"
                 + "<td class=\"number\">\(Markup.number(Double(strikes.count)))</td></tr>"
         }
-        return "<h2>Chaos</h2><table id=\"chaos\"><tr><th>point</th><th>what happened there</th><th>times</th></tr>"
+        return "<h2>Chaos</h2><table id=\"chaos\"><tr><th>point</th><th>what happened there</th><th class=\"number\">times</th></tr>"
             + "\(rows.joined(separator: "\n"))</table>"
     }
 

@@ -18,6 +18,19 @@ import Testing
         try Scenario.parse(Sample.text + "[[check]]\n\(lines)\n", file: "where.toml", overrides: overrides)
     }
 
+    @Test("where: a core converges and catches up while another node is cut off for ever, and all together do not")
+    func core() throws {
+        let checks = ["converged", "caught-up"].flatMap { goal in
+            ["", "where = \"observer in node:1-2\"\n", "where = \"not observer in node:2\"\n"].map {
+                "[[check]]\neventually = \"\(goal)\"\nafter = \"heal\"\nwithin = \"3s\"\n\($0)"
+            }
+        }
+        let scenario = try Sample.scenario("fault.cut.for=forever", "run.duration=11s", adding: checks.joined())
+        let results = Simulation(scenario: scenario, seed: 1).run().checks.dropFirst()
+        #expect(results.map(\.valid) == [false, true, false, false, true, false], "\(results)")
+        #expect(results.last?.detail.contains("} of node:") == true, "\(results)")
+    }
+
     @Test(
         "where: a mistake names its line, the key and what may have been meant",
         arguments: [
@@ -29,7 +42,8 @@ import Testing
             ("never = \"refuted\"\nwhere = \"target.up\"", "has an observer and no target"),
             ("never = \"suspected\"\nwhere = \"partitioned(observer)\"", "did you mean \"partitioned(observer, target)\"?"),
             ("metric = \"faults\"\nat_most = 1\nwhere = \"during(cut)\"", "a number of the whole run"),
-            ("always = \"queues-bounded\"\nwhere = \"during(cut)\"", "only never, sometimes and metric have where"),
+            ("always = \"queues-bounded\"\nwhere = \"during(cut)\"", "only never, sometimes, metric and eventually have where"),
+            ("eventually = \"converged\"\nafter = \"heal\"\nwithin = \"1s\"\nwhere = \"during(cut)\"", "narrowed to some nodes"),
         ])
     func mistakes(lines: String, message: String) throws {
         let error = try #require(throws: ScenarioError.self) { _ = try Self.check(lines) }

@@ -215,7 +215,7 @@ public enum Check: Hashable, Sendable {
     case sometimes(Occasion)
     /// A number of the report, in thousandths, is within bounds.
     case metric(String, atMost: Int?, atLeast: Int?)
-    /// The same for those occurrences, or versions, only of which a condition is true. Of the last three.
+    /// The same for those occurrences, or versions, only of which a condition is true. Of the last three; of `eventually`, for some nodes.
     indirect case only(Check, Condition)
 
     /// What can be true of the cluster at any time.

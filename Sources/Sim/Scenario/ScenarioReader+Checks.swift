@@ -50,7 +50,13 @@ extension ScenarioReader {
                 let able = Condition.metrics.joined(separator: ", ")
                 throw table.error("where", "\(name) is a number of the whole run; where is possible for \(able)")
             }
-        case .always, .eventually, .only: throw table.error("where", "only never, sometimes and metric have where")
+        case .eventually(let goal, _, _):
+            let isOfNodes = condition.terms.allSatisfy { if case .among(.observer, _) = $0.test { true } else { false } }
+            guard goal != .membersAgree, isOfNodes else {
+                throw table.error(
+                    "where", "converged and caught-up can be narrowed to some nodes, as with \"observer in node:0-5\", and no more")
+            }
+        case .always, .only: throw table.error("where", "only never, sometimes, metric and eventually have where")
         }
         return condition
     }
@@ -155,7 +161,9 @@ extension ScenarioReader {
             let path = table.path
             switch check {
             case .eventually(_, let after, _): try validate(after, in: scenario, at: path + [.key("after")])
-            case .only(_, let condition): try validate(condition, in: scenario, at: path + [.key("where")])
+            case .only(let inner, let condition):
+                if case .eventually(_, let after, _) = inner { try validate(after, in: scenario, at: path + [.key("after")]) }
+                try validate(condition, in: scenario, at: path + [.key("where")])
             case .always, .never, .sometimes, .metric: break
             }
         }

@@ -50,10 +50,11 @@ extension Scenario {
             }
         }
         result.checks = checks.map { check in
-            if case .eventually(let goal, let after, let within) = check {
-                .eventually(goal, after: moment(after), within: within)
-            } else {
-                check
+            switch check {
+            case .eventually(let goal, let after, let within): .eventually(goal, after: moment(after), within: within)
+            case .only(.eventually(let goal, let after, let within), let condition):
+                .only(.eventually(goal, after: moment(after), within: within), condition)
+            case .always, .never, .sometimes, .metric, .only: check
             }
         }
         return result

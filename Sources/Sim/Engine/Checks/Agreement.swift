@@ -3,11 +3,14 @@ import PatinaProtocol
 /// Whether all nodes say the same.
 package enum Agreement {
     /// In what live nodes differ; nil when they are equal. Rows are compared only once the ledgers are equal.
-    package static func difference(in cluster: some ClusterView) -> String? {
-        let ledgers = cluster.observed.compactMap { node in node.ledger.map { (node: node.index, digest: $0.fingerprint) } }
+    package static func difference(in cluster: some ClusterView) -> String? { difference(between: cluster.observed, in: cluster) }
+
+    /// The same of some of them.
+    static func difference<Cluster: ClusterView>(between nodes: [Cluster.Observed], in cluster: Cluster) -> String? {
+        let ledgers = nodes.compactMap { node in node.ledger.map { (node: node.index, digest: $0.fingerprint) } }
         if let difference = difference(in: "the ledgers", among: ledgers) { return difference }
         var contents: [(node: Int, digest: Fingerprint)] = []
-        for node in cluster.observed {
+        for node in nodes {
             do throws(UnreadableContent) {
                 if let digest = try cluster.contentDigest(at: node) { contents.append((node.index, digest)) }
             } catch {

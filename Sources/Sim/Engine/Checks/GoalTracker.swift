@@ -34,12 +34,14 @@ package struct GoalTracker {
     }
 
     /// What the node still lacks; nil when it has everything.
-    package mutating func missing(at node: Int, _ ledger: VersionLedger) -> String? {
+    ///
+    /// - Parameter name: what people call a writer.
+    package mutating func missing(at node: Int, _ ledger: VersionLedger, name: (ActorID) -> String = { "\($0)" }) -> String? {
         while covered[node] < target.count {
             let (actor, versions) = target[covered[node]]
             let entry = ledger[actor] ?? VersionLedger.Entry()
             guard versions.ranges.allSatisfy({ entry.incomplete(in: $0).isEmpty }) else {
-                return "\(versions.subtracting(entry.complete)) of \(actor)"
+                return "\(versions.subtracting(entry.complete)) of \(name(actor))"
             }
             covered[node] += 1
         }

@@ -5,14 +5,14 @@ import PatinaSimScenario
 /// What has to come true: the checks `eventually`, and how long the cluster takes to recover.
 extension Referee {
     package func checkBegins(_ check: Int, in cluster: some ClusterView) {
-        checks.begin(check, goal: tracker(in: cluster))
+        checks.begin(check, goal: tracker(of: nodes(of: check, in: cluster), in: cluster))
         poll(cluster)
     }
 
     /// A cut has healed or a process has been started again: how long until everybody is up to date?
     package func catchUpBegins(in cluster: some ClusterView) {
         guard cluster.now >= .zero else { return }
-        catchUps.append(tracker(in: cluster))
+        catchUps.append(tracker(of: cluster.observed, in: cluster))
         schedulePoll(in: cluster)
     }
 
@@ -25,8 +25,15 @@ extension Referee {
         for index in catchUps.indices { catchUps[index].withdraw(gone, of: actor) }
     }
 
-    private func tracker(in cluster: some ClusterView) -> GoalTracker {
-        GoalTracker(begun: cluster.now, nodes: cluster.observed.count, ledgers: cluster.observed.compactMap(\.ledger))
+    private func tracker<Cluster: ClusterView>(of nodes: [Cluster.Observed], in cluster: Cluster) -> GoalTracker {
+        GoalTracker(begun: cluster.now, nodes: cluster.observed.count, ledgers: nodes.compactMap(\.ledger))
+    }
+
+    /// Those that a check is about: all, unless its `where` names a core.
+    private func nodes<Cluster: ClusterView>(of check: Int, in cluster: Cluster) -> [Cluster.Observed] {
+        guard let condition = checks.condition(of: check) else { return cluster.observed }
+        let now = cluster.now
+        return cluster.observed.filter { holds(condition, for: Happened(observer: $0.index, from: now, to: now), in: cluster) }
     }
 
     /// How often goals are looked at while one is pending: their times are exact to this.
@@ -56,17 +63,18 @@ extension Referee {
 
     func poll(_ cluster: some ClusterView) {
         let now = cluster.now
-        for index in catchUps.indices.reversed() where missing(&catchUps[index], in: cluster) == nil {
+        for index in catchUps.indices.reversed() where missing(&catchUps[index], at: cluster.observed, in: cluster) == nil {
             metrics.catchUp.record(now - catchUps[index].begun)
             catchUps.remove(at: index)
         }
         for (check, goal) in checks.pending(at: now) {
+            let nodes = nodes(of: check, in: cluster)
             checks.look(check, at: now) { tracker in
                 // Nobody contradicts, and nobody agrees.
-                guard cluster.observed.contains(where: \.isUp) else { return "no node is live" }
+                guard nodes.contains(where: \.isUp) else { return "no node is live" }
                 return switch goal {
-                case .caughtUp: missing(&tracker, in: cluster)
-                case .converged: Agreement.difference(in: cluster)
+                case .caughtUp: missing(&tracker, at: nodes, in: cluster)
+                case .converged: Agreement.difference(between: nodes, in: cluster)
                 case .membersAgree: MemberAgreement.difference(in: cluster)
                 }
             }
@@ -75,13 +83,14 @@ extension Referee {
     }
 
     /// What some live node still lacks of a goal.
-    private func missing(_ goal: inout GoalTracker, in cluster: some ClusterView) -> String? {
-        for node in cluster.observed {
+    private func missing<Cluster: ClusterView>(_ goal: inout GoalTracker, at nodes: [Cluster.Observed], in cluster: Cluster) -> String? {
+        func name(_ actor: ActorID) -> String { cluster.node(of: actor).map { "node:\($0)" } ?? "\(actor)" }
+        for node in nodes {
             guard let ledger = node.ledger else {
                 if node.isStarting { return "node:\(node.index) has not started yet" }
                 continue
             }
-            if let lacking = goal.missing(at: node.index, ledger) { return "node:\(node.index) lacks \(lacking)" }
+            if let lacking = goal.missing(at: node.index, ledger, name: name) { return "node:\(node.index) lacks \(lacking)" }
         }
         return nil
     }

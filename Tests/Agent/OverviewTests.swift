@@ -45,6 +45,15 @@ import Testing
         #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts.")
     }
 
+    @Test("overview: a replaced host stays gone when its successor leaves; one that fails where another has left is down")
+    func succession() {
+        for (goodbye, health) in [(Self.now, "gone"), (Self.now - 900_000, "critical")] {
+            var left = Self.host(3, .left)
+            left.member.since = goodbye
+            #expect(Self.healths(Self.overview([Self.host(1), Self.host(2, .down, at: 3), left])) == ["ok", health, "gone"])
+        }
+    }
+
     @Test("overview: a host that is down is named once, though everybody says so")
     func down() {
         let said = Trouble(.cutOff, "host-3 is down since noon")

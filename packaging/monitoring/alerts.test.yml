@@ -258,7 +258,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'up{job="a", instance="one"}', values: '1 0x40 1x4'}
-      - {series: 'patina_build_info{job="a", instance="one"}', values: '1 stale'}
+      - {series: 'patina_build_info{job="a", instance="one"}', values: '1 stale _x40 1x4'}
     promql_expr_test:
       - eval_time: 2m
         expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})'
@@ -273,9 +273,20 @@ tests:
     interval: 30s
     input_series:
       - {series: 'up{job="a", instance="one"}', values: '1 0x3 1x4'}
-      - {series: 'patina_build_info{job="a", instance="one"}', values: '1 stale'}
+      - {series: 'patina_build_info{job="a", instance="one"}', values: '1 stale _x3 1x4'}
       - {series: 'up{job="b", instance="no agent"}', values: '0x10'}
     promql_expr_test:
       - eval_time: 5m
         expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])'
         exp_samples: []
+  - name: PatinaAgentSilent fires for an agent that never had its port
+    interval: 30s
+    input_series:
+      - {series: 'up{job="a", instance="one"}', values: '1x10'}
+      - {series: 'patina_build_info{job="a", instance="one"}', values: '1x10'}
+      - {series: 'up{job="a", instance="nobody"}', values: '0x10'}
+      - {series: 'up{job="a", instance="another program"}', values: '1x10'}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: 'count by (instance) (ALERTS{alertstate="firing"})'
+        exp_samples: [{labels: '{instance="nobody"}', value: 1}, {labels: '{instance="another program"}', value: 1}]

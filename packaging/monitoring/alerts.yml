@@ -97,12 +97,12 @@ groups:
           description: "Its sentence says what to do. `patina status` says more."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#other-troubles
 
-      # By what it has told before, so that the job may have any name.
+      # A job of any name is ours when one of its targets has told so. Not `up == 0`: another program may answer at the port.
       - alert: PatinaAgentSilent
-        expr: up == 0 and on (job, instance) last_over_time(patina_build_info[1d])
+        expr: (up unless on (job, instance) patina_build_info) and on (job) last_over_time(patina_build_info[1d])
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "The agent at {{ $labels.instance }} does not answer Prometheus"
-          description: "Run `systemctl status patina` there."
+          description: "Run `patina status` there: the agent is down, or another program has its port for metrics."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#an-agent-is-silent

@@ -229,11 +229,11 @@ def test_no_table_takes_a_row(workspace: Workspace) -> None:
             (member.folder / "schema.sql").write_text(SCHEMA + table.format(""))
         cluster.start(BRISK)
         cluster.first.execute("INSERT INTO notes VALUES (1, NULL)")
-        check_told(last, "unapplied", "wait for a table or column")
+        check_told(last, "unapplied", "for a table or column")
         check_alerts(cluster, "PatinaRowsNotTaken", last)
         (last.folder / "schema.sql").write_text(SCHEMA + table.format(" NOT NULL DEFAULT ''"))
         last.cli("reload")
-        check_told(last, "unapplied", "are not taken by the tables here", viewer=last)
+        check_told(last, "unapplied", "not taken by the tables here", viewer=last)
         cluster.first.execute("UPDATE notes SET text = 'fits'")
         check_over(last, "unapplied")
 

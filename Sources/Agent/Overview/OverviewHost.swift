@@ -44,7 +44,15 @@ struct OverviewHost: Sendable {
     static func all(_ reports: [HostReport], ownTroubles: [Trouble]?) -> [OverviewHost] {
         let reports = reports.filter { $0.member.standing == .remembered || $0.member.standing == .unheard }
         let taken = Set(reports.lazy.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
-        func isGone(_ member: Member) -> Bool { member.state == .left || (member.state == .down && taken.contains(member.record.address)) }
+        // Who was replaced stays so when its successor says goodbye, as at each restart.
+        let left = reports.map(\.member).filter { $0.member.state == .left }
+        let goodbyes = Dictionary(left.map { ($0.member.record.address, $0.since ?? 0) }, uniquingKeysWith: max)
+        let succeeded = Set(
+            reports.map(\.member).filter { ($0.since ?? .max) < goodbyes[$0.member.record.address] ?? 0 }.map(\.member.record.actor))
+        func isGone(_ member: Member) -> Bool {
+            guard member.state == .down else { return member.state == .left }
+            return taken.contains(member.record.address) || succeeded.contains(member.record.actor)
+        }
         let isAnyDown = reports.contains { $0.member.member.state == .down && !isGone($0.member.member) }
         let hosts = reports.map { report in
             let troubles = ((report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []).filter { trouble in

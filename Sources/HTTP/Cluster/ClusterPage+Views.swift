@@ -21,9 +21,10 @@ extension ClusterPage {
           const behind = extreme(present, "behind_seconds", 1), slow = extreme(present, "p99_lag", 1),
             full = extreme(present, "disk_free_bytes", -1);
           const has = (kind) => attention.find((concern) => concern.kind === kind)?.health;
+          const regions = new Set(counted.map((host) => host.region).filter(Boolean)).size;
           show("figures",
             tile("Hosts up", `${whole(present.length)} of ${whole(counted.length)}`,
-              `in ${count(new Set(counted.map((host) => host.region)).size, "region")}`, has("down")),
+              regions ? `in ${count(regions, "region")}` : "no region is named", has("down")),
             behind?.behind_seconds >= 1 ? tile("Furthest behind", span(behind.behind_seconds), label(behind), has("behind"))
               : tile("Furthest behind", behind && "None", behind ? "as the hosts tell" : "not told yet"),
             tile("Slowest writes, p99", delay(slow?.p99_lag), slow ? `to ${label(slow)}` : "none lately"),

@@ -83,8 +83,12 @@ struct MemberHistory {
     func problems(among members: [Member]) -> [String] {
         guard members.contains(where: { $0.state == .down }) else { return [] }
         let taken = Set(members.filter(\.state.isPresent).map(\.record.address))
+        // It stays replaced when its successor says goodbye, as at each restart.
+        let goodbyes = Dictionary(
+            members.filter { $0.state == .left }.map { ($0.record.address, entry(for: $0).report.since ?? 0) }, uniquingKeysWith: max)
         let down = members.filter { $0.state == .down && !taken.contains($0.record.address) }
             .map { (member: $0, since: entry(for: $0).report.since ?? 0) }
+            .filter { $0.since >= goodbyes[$0.member.record.address] ?? 0 }
             .sorted { $0.since > $1.since }
         let lines = down.prefix(Self.namedDownLimit).map { each -> String in
             let name = each.member.attributes.host ?? "the member \(each.member.record.actor)"

@@ -42,13 +42,18 @@ struct NodeSight {
     var unfitting: String? {
         guard waitingVersions > 0 else { return nil }
         let reason = waitingReason.map { " (\($0))" } ?? ""
-        return "\(waitingVersions) transactions of other nodes wait for a table or column that this node does not have\(reason): "
+        let subject = waitingVersions == 1 ? "1 transaction of another node waits" : "\(waitingVersions) transactions of other nodes wait"
+        return "\(subject) for a table or column that this node does not have\(reason): "
             + "give it the schema files of the others, and run `patina reload`"
     }
 
     /// What the tables here show otherwise than it was written; nil when nothing is held.
     var refusal: String? {
         guard heldValues > 0 else { return nil }
+        if heldValues == 1 {
+            return "1 value or row of another node is not taken by the tables here as they are: `patina db waiting` lists it "
+                + "with the reason; give all nodes the same schema, or write it again so that it fits"
+        }
         return "\(heldValues) values or rows of other nodes are not taken by the tables here as they are: `patina db waiting` lists them "
             + "with the reasons; give all nodes the same schema, or write them again so that they fit"
     }

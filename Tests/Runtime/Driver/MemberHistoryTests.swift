@@ -3,6 +3,7 @@
 
 import PatinaProtocol
 import PatinaStore
+import Synchronization
 import Testing
 
 @testable import PatinaRuntime
@@ -22,6 +23,22 @@ import Testing
     func down() {
         let members = [member(1, .alive), member(2, .left), member(3, .down), member(4, .suspect), member(5, .down, port: 1)]
         #expect(history.problems(among: members) == ["host-3 is down since 1970-01-02T00:00:00Z: it does not answer at 127.0.0.1:3"])
+    }
+
+    @Test("history: who was replaced is no problem when its successor has left, but who fails after another's goodbye is")
+    func succession() {
+        for (first, second, count) in [(Member.State.down, Member.State.left, 0), (.left, .down, 1)] {
+            let seconds = Atomic<Int64>(1)
+            var history = MemberHistory(
+                notes: MemberNotes(cluster: 0, member: nil, hasCorrosionForms: false),
+                wallClock: { seconds.add(1, ordering: .relaxed).newValue * 1_000_000_000 })
+            let members = [member(1, first), member(2, second, port: 1)]
+            for each in members {
+                let row = MemberChanges.Row(record: each.record, state: each.state, attributes: each.attributes, roundTripClass: nil)
+                history.show(MemberChanges(rows: [row]), member: { _ in each })
+            }
+            #expect(history.problems(among: members).count == count)
+        }
     }
 
     @Test("history: of many that are down some are named, and the rest counted")

@@ -33,6 +33,13 @@ import Testing
         #expect(lines.all.withLock { $0 } == ["no other member was found: going on with what is here", "caught up with the cluster"])
     }
 
+    @Test("watch: one thing that waits is not many")
+    func singular() {
+        let (one, two) = (NodeSight(waitingVersions: 1, heldValues: 1), NodeSight(waitingVersions: 2, heldValues: 2))
+        #expect(one.unfitting?.hasPrefix("1 transaction of") == true && one.refusal?.hasPrefix("1 value or row of") == true)
+        #expect(two.unfitting?.hasPrefix("2 transactions of") == true && two.refusal?.hasPrefix("2 values or rows of") == true)
+    }
+
     @Test("watch: a copy, and being alone, are problems")
     func problems() {
         var watch = watch()

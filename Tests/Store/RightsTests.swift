@@ -259,6 +259,9 @@ struct RandomRightsTests {
         #expect(outcomes.map(\.forbidden).reduce(0, +) > 200)
     }
 
+    @Test("random rights: REPLACE fires no trigger that pries, and errors of made-up keys are equal", arguments: [56, 58, 125, 206])
+    func seeds(seed: Int) { #expect(RightsCase.run(seed: UInt64(seed)).verdict == .held) }
+
     @Test("random rights: a token that may read one table more is found out", arguments: 0..<3)
     func control(seed: Int) {
         guard case .failed(let text) = RightsCase.run(seed: UInt64(seed), leaks: true).verdict else {

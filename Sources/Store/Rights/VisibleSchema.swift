@@ -41,6 +41,8 @@ final class VisibleSchema {
         _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0)
         try connection.execute("PRAGMA page_size = 512")
         try connection.execute("PRAGMA temp_store = MEMORY")
+        // The writer may have it, and then what REPLACE pushes out fires the triggers of deletions.
+        try connection.execute("PRAGMA recursive_triggers = ON")
         if purpose == .transaction { connection.nextVersion = { () throws(StoreError) in 0 } }
         AllowedSQL.dropModules(of: connection)
         try QueryFunctions.install(on: connection)

@@ -190,7 +190,14 @@ package final class RightsCase {
     @discardableResult
     private func compare(_ answers: [Result<String, StoreError>], of statements: [Statement], _ kind: String) throws -> Bool {
         let (texts, shown) = (statements.map(\.sql).joined(separator: "; "), answers.map { "\($0)" }.joined(separator: "\n  "))
-        guard answers.allSatisfy({ $0 == answers[0] }) else { throw Problem(text: "answers to a \(kind) differ\n  \(texts)\n  \(shown)") }
+        // No door tells the SQL of an error. As it was run it may have the number of a table.
+        let told = answers.map { answer in
+            answer.mapError { error -> StoreError in
+                guard case .sqlite(let code, let message, _) = error else { return error }
+                return .sqlite(code: code, message: message, sql: nil)
+            }
+        }
+        guard told.allSatisfy({ $0 == told[0] }) else { throw Problem(text: "answers to a \(kind) differ\n  \(texts)\n  \(shown)") }
         for name in ["t3", "t4"] where shown.contains(name) && !texts.lowercased().contains(name) {
             throw Problem(text: "the answer to a \(kind) names another table\n  \(texts)\n  \(shown)")
         }

@@ -173,6 +173,10 @@ def test_a_host_is_behind(workspace: Workspace) -> None:
         cluster.first.execute(rows(1, 10))
         check_told(last, "behind", "this host is behind")
         check_alerts(cluster, "PatinaHostBehind", last, "PatinaOtherTrouble")
+        # The store gives up on the rows after a while, and they are fetched again.
+        check_told(last, "other", "database is locked")
+        wait_until(lambda: cluster.query("patina_behind_seconds > 7"), PATIENCE, "it falls further behind", 0.2)
+        check_equal(last.logged("trouble is over", "behind"), [], "ends of the trouble while the rows are lacking")
         program.stdin.close()
         check_over(last, "behind")
         check_equal(last.scalar("SELECT count(*) FROM rows"), 10, "rows of who is no longer behind")

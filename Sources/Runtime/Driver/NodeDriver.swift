@@ -376,7 +376,8 @@ final class NodeDriver: @unchecked Sendable {
         case .confirmed(let number, var confirmation):
             if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = unreached }
             waits.confirmed(number, confirmation)
-        case .memberLeft, .refuted, .versionApplied, .malformed, .chunkRefused, .storeFailed: break
+        case .chunkRefused, .storeFailed: ownCondition.arrears.storeDropped()
+        case .memberLeft, .refuted, .versionApplied, .malformed: break
         }
         counted.add(notice)
         configuration.observe?(notice)

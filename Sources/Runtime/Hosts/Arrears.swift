@@ -19,12 +19,27 @@ struct Arrears {
             now.stored < lack.queued
                 || lack.spans.contains { actor, span in now.spans[actor].map { $0.lowerBound <= span.upperBound } ?? false }
         }
+
+        /// What was on its way to the store may be among the versions that are missing now.
+        mutating func adopt(_ now: Lack) {
+            guard lack.stored < lack.queued else { return }
+            for (actor, span) in now.spans where span.upperBound > lack.spans[actor]?.upperBound ?? 0 { lack.spans[actor] = span }
+        }
     }
 
     private var marks: [Mark] = []
+    private var hasStoreDropped = false
     private(set) var behind = Duration.zero
 
+    /// The store has failed to write chunks, or refused one: they have left its queue, and are lacking as before.
+    mutating func storeDropped() { hasStoreDropped = true }
+
     mutating func look(at lack: Lack, now: Instant) {
+        for index in marks.indices {
+            if hasStoreDropped { marks[index].adopt(lack) }
+            marks[index].lack.stored = lack.stored
+        }
+        hasStoreDropped = false
         marks.removeAll { !$0.isOpen(beside: lack) }
         let mark = Mark(at: now, lack: lack)
         if mark.isOpen(beside: lack) {

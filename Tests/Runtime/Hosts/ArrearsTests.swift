@@ -43,6 +43,21 @@ import Testing
         #expect((400...600).contains(said[399]))
     }
 
+    @Test("behind: what the store fails to write has been lacking since it came, until it is written")
+    func failingStore() {
+        var arrears = Arrears()
+        let said = (0..<6 as Range<UInt64>).map { look in
+            var lack = Lack()
+            (lack.queued, lack.stored) = (1, look < 2 ? 0 : 1)
+            // Each try fails, and later versions that wait elsewhere are not those of the first mark.
+            if look >= 2 { lack.spans[writer] = (look < 5 ? 1 : 4)...look }
+            if look >= 2 { arrears.storeDropped() }
+            arrears.look(at: lack, now: .zero + .seconds(3 * look))
+            return arrears.behind.milliseconds / 1_000
+        }
+        #expect(said == [0, 3, 6, 9, 12, 3])
+    }
+
     @Test("behind: while sync fetches what is above all heads")
     func fetching() { #expect(behind(looks: 4) { $0.fetchingSince = $1 < 3 ? .zero : nil } == [0, 3, 6, 0]) }
 

@@ -9,7 +9,7 @@ public final class Interrupter: Sendable {
     private let count = Atomic<Int>(0)
 
     // What follows belongs to the thread that runs the connection's statements.
-    nonisolated(unsafe) private let handle: OpaquePointer
+    nonisolated(unsafe) let handle: OpaquePointer
     /// Nil while no statement is watched.
     nonisolated(unsafe) private var countBefore: Int?
     nonisolated(unsafe) private var isOver: (() -> Bool)?

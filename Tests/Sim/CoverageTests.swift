@@ -69,6 +69,19 @@ enum NegativeScenarios {
         #expect(failing.contains { $0.hasPrefix("metric ") } && failing.contains { $0.hasPrefix("sometimes ") })
     }
 
+    @Test("coverage: a rule of each timing must object at all nodes, at one node and of the whole")
+    func rules() throws {
+        var kinds: Set<String> = []
+        for name in NegativeScenarios.names {
+            let fails = try NegativeScenarios.fails(name)
+            guard fails.contains(where: { $0.contains(" empty (") }) else { continue }
+            for rule in try Scenario.load(path: "\(ScenarioLibrary.root)negative/\(name).toml").rules where fails.contains(rule.name) {
+                kinds.insert("\(rule.name.prefix { $0 != " " }) \(rule.isOfWhole ? "whole" : rule.at == .all ? "all" : "one")")
+            }
+        }
+        #expect(kinds.count == 9, "\(kinds.sorted())")
+    }
+
     @Test("coverage: matches-oracle is asked for in at least ten scenarios that must hold")
     func oracle() throws {
         let asking = try scenarios().filter { !$0.name.hasPrefix("negative/") && $0.scenario.checks.contains(.always(.matchesOracle)) }

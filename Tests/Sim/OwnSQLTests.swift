@@ -54,6 +54,7 @@ import Testing
             ("rule-always", "node:2 finds what must not be, 1 row: (id = 1)"),
             ("rule-eventually", "not within 1s after 2.000000s: node:0 finds what must not be, 1 row: (notes = 0)"),
             ("rule-at-rest", "at 8.000000s node:0 finds"), ("rule-of-the-whole", "1 row: (node = 0, notes = "),
+            ("rule-of-every-kind", "node:2 finds what must not be, 1 row: (awaited = 0)"), ("counter-forgotten", "counted = "),
             ("statement-fails", "cannot run workload.0: malformed JSON"),
         ])
     func objections(name: String, words: String) throws {
@@ -109,8 +110,7 @@ import Testing
     @Test("own SQL: a rule is not judged without writes, nor at rest while nodes differ")
     func unjudged() throws {
         #expect(try run(Self.harmless).checks[0].detail == "not judged: nothing was written")
-        let cut = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
-        let result = try run(Self.insertion + cut + Self.harmless).checks[0]
+        let result = try run(Self.insertion + Self.forever + Self.harmless).checks[0]
         #expect(!result.isJudged && result.detail.contains("do not have the same versions"))
     }
 
@@ -146,6 +146,17 @@ import Testing
         #expect(!Simulation(scenario: try Scenario.parse(outcome.text, file: "small.toml"), seed: outcome.seed).run().valid)
     }
 
+    private static let laterDefault = """
+        [[fault]]
+        id = "wider"
+        kind = "schema-change"
+        select = "*"
+        at = "1500ms"
+        destructive = "yes"
+        sql = ["CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, a, b, c DEFAULT (random()));"]
+
+        """
+
     /// The last line of each is the wrong one.
     private static let refusals: [(String, String)] =
         [
@@ -158,6 +169,10 @@ import Testing
             ("UPDATE t SET a = {n:}", "nothing to draw"), ("UPDATE t SET a = {key", "not closed"), ("UPDATE t SET a = {}", "is none of"),
             ("UPDATE t SET a = ?1", "in braces"), ("UPDATE t SET a = {read.a}", "there is none"), ("UPDATE t SET c = 1", "no such column"),
             ("UPDATE {choice: t} SET a = 1", "syntax error"), ("DROP TABLE t", "DROP TABLE t"),
+            ("UPDATE t SET a = 'u{amount: 1..5}'", "bound, not pasted"), ("UPDATE t SET a = 'u{ key }'", "bound, not pasted"),
+            ("UPDATE t SET a = '[{colour: red green}]'", "json_object"), ("UPDATE t SET a = {c: 'a' 'b'}", "neither quotes nor commas"),
+            ("UPDATE t SET a = {c: a, b}", "neither quotes nor commas"), ("UPDATE t SET a = {n: 1-100}", "smaller one first"),
+            ("UPDATE t SET a = `current_date`()", "CURRENT_DATE is not"), (#"UPDATE t SET a = date(\"now\")"#, "double quotes are for"),
         ].map { (harmless + workload + "sql = \"\($0.0)\"", $0.1) } + others
 
     private static let others: [(String, String)] = [
@@ -168,6 +183,10 @@ import Testing
         (atRest + "query = \"SELECT 1; SELECT 2\"", "one SELECT"), (harmless + "at = \"node:2\"", "numbered from 0 to 1"),
         (atRest + "each = \"SELECT a FROM t\"\nquery = \"SELECT * FROM t\"", "answers (node, a)"), (harmless + "within = \"1s\"", "has no"),
         (harmless + "[[check]]\neventually = \"converged\"\nwithin = \"1s\"\nafter = \"none.end\"", "no fault"),
+        (atRest + #"query = 'SELECT * FROM t WHERE "c" < 0'"#, "no such column: c, in query; double quotes"),
+        (atRest + "each = 'SELECT a FROM t'\n" + #"query = 'SELECT * FROM answers WHERE "b" < 0'"#, "double quotes are for"),
+        (atRest + "query = \"SELECT * FROM t WHERE a = '{node}'\"", "no parameters"), (atRest + "query = 'PRAGMA page_size'", "a SELECT"),
+        (harmless + laterDefault + insertion.dropLast(), "t.c would take its default"),
     ]
 
     @Test("own SQL: what cannot run, or would run differently each time, is refused with its line", arguments: refusals)
@@ -175,6 +194,75 @@ import Testing
         let error = try #require(throws: ScenarioError.self) { _ = try scenario(text) }
         #expect("\(error)".contains(words), "\(error)")
         #expect(error.line == (Self.head + text).split(separator: "\n", omittingEmptySubsequences: false).count, "\(error)")
+    }
+
+    @Test("own SQL: JSON in quotes, names in double quotes, a draw over two lines and newer functions of the whole are taken")
+    func lookAlikes() throws {
+        let report = try run(
+            Self.workload + """
+                sql = '''INSERT INTO "t" ("id", a, b) VALUES ({id}, '{"key": {"n": 1, "id": 2}} {n:1} {a: 1, b: 2}', {n:\r
+                1..2})'''
+                \(Self.atRest)each = 'SELECT "b" FROM t'
+                query = '''SELECT * FROM answers WHERE concat("b", 'x') NOT IN ('1x', '2x')'''
+                """)
+        #expect(report.valid && report.checks.allSatisfy { $0.isJudged }, "\(report.checks)")
+    }
+
+    private static let endless = "(WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c)"
+    private static let forever = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
+    private static let runaways: [String] = [
+        "\(workload)sql = 'INSERT INTO t (id, a) VALUES ({id}, \(endless))'\n\(harmless)",
+        "\(workload)read = 'SELECT \(endless)'\nsql = 'DELETE FROM t'\n\(harmless)",
+        "[[check]]\nalways = 'empty'\nquery = 'SELECT \(endless)'",
+        "\(forever)\(atRest)query = 'SELECT 1 FROM t a, t b, t c, t d, t e, t f, t g WHERE a.a + b.a + c.a + d.a + e.a + f.a + g.a < 0'",
+        "\(atRest)each = 'SELECT a FROM t'\nquery = 'SELECT \(endless)'",
+    ]
+
+    @Test("own SQL: what never ends fails the run, in the same way each time, and other clients go on", arguments: runaways)
+    func runaway(text: String) throws {
+        var scenario = try scenario(Self.insertion + text)
+        scenario.stepLimit = StepLimit(steps: 100_000)
+        let reports = (0..<2).map { _ in Simulation(scenario: scenario, seed: 1).run() }
+        #expect(reports[0].failures.contains("it takes more than 100000 steps"), "\(reports[0].checks)")
+        #expect(reports[0].checks.count { !$0.valid } == 1 && reports[0].checks.allSatisfy { $0.isJudged }, "\(reports[0].checks)")
+        #expect(reports[0].traceHash == reports[1].traceHash && reports[0].failures == reports[1].failures)
+    }
+
+    @Test("own SQL: the bound is for each statement, however many steps all take together")
+    func manyShortOnes() throws {
+        let count = "(WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 2000) SELECT max(x) FROM c)"
+        var scenario = try scenario(
+            "\(Self.workload)sql = 'INSERT INTO t (id, a) VALUES ({id}, \(count))'\n"
+                + "[[check]]\nalways = 'empty'\nquery = 'SELECT 1 WHERE \(count) = 0'")
+        scenario.stepLimit = StepLimit(steps: 100_000)
+        let report = Simulation(scenario: scenario, seed: 1).run()
+        #expect(report.valid && report.checks.allSatisfy { $0.isJudged }, "\(report.checks)")
+    }
+
+    @Test("own SQL: a node that comes back empty as the window opens does not answer for the others")
+    func opening() throws {
+        let report = try run(
+            Self.insertion + """
+                [[fault]]
+                id = "wiped"
+                kind = "wipe"
+                select = "node:1"
+                at = "1500ms"
+                for = "200ms"
+                [[check]]
+                eventually = "empty"
+                after = "wiped.end"
+                within = "1s"
+                query = "SELECT id FROM t"
+                """)
+        #expect(report.checks[0].detail.hasPrefix("not within 1s"), "\(report.checks)")
+    }
+
+    @Test("own SQL: a workload of which nothing comes through is not said to run")
+    func nothingComesThrough() throws {
+        let twice = "sql = 'INSERT INTO t (id) VALUES (-1), (-1)'\n"
+        let result = try run(Self.insertion + Self.workload + twice + Self.harmless).checks[1]
+        #expect(!result.isJudged && result.detail.contains("no client of workload.1 came through: UNIQUE constraint"), "\(result)")
     }
 
     @Test("own SQL: what only looks like the clock is taken")

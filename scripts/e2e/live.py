@@ -322,6 +322,15 @@ def test_own_sql(workspace: Workspace) -> None:
             check(rule["valid"] is False and "finds what must not be" in rule["detail"], f"{name}: {rule}")
 
 
+def test_every_rule(workspace: Workspace) -> None:
+    """Each kind of rule objects on agents, too."""
+    checks = json.loads(live(workspace, "scenarios/negative/rule-of-every-kind.toml", "--json", *WIDE, expect=None).stdout)["checks"]
+    for rule in checks[:9]:
+        # A busy machine may not have come to rest.
+        check(rule["valid"] is False or (rule["valid"] is None and rule["name"].startswith("at-rest")), f"{rule}")
+    check_equal((checks[9]["name"], checks[9]["valid"]), ("eventually empty (no stranger)", True), checks[9]["detail"])
+
+
 def test_damaged_database(workspace):
     """An agent whose database is damaged for good stays down, as a fault that the scenario asked for, and the others go on."""
     out = workspace.directory / "damaged"

@@ -73,9 +73,11 @@ final class RuleDriver: Sendable {
 
 extension QueryAnswer {
     init(to query: Statement, from client: AgentClient) async throws(AgentClientError) {
-        let (columns, rows) = try await client.query(query.sql, query.parameters).table()
+        // There may be rows without end.
+        let sql = "SELECT * FROM (\(query.sql)) LIMIT \(Self.rowsMaximum + 1)"
+        let (columns, rows) = try await client.query(sql, query.parameters).table()
         self.init(columns: columns)
-        for row in rows.prefix(Self.rowsMaximum + 1) { append(row.values) }
+        for row in rows { append(row.values) }
     }
 }
 

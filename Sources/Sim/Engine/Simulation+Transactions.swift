@@ -80,7 +80,8 @@ extension Simulation {
         var next = 0
         let results = store.transactTogether {
             defer { next += 1 }
-            return next < group.count ? SharedTransaction(group[next].statements) : nil
+            guard next < group.count else { return nil }
+            return ownSQL == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
         }
         if let shelf { for case .success(let outcome) in results where outcome.version != nil { shelf.add(outcome.chunks) } }
         chargeSyncs(to: host)
@@ -90,7 +91,7 @@ extension Simulation {
 
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: Host) {
         if isRefusedForSchema(error) { return refuse(at: host) }
-        if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, "\(error)") }
+        if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
         if !pretendsSuccess(transaction, of: writer, at: host) {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)

@@ -27,6 +27,8 @@ public struct Scenario: Hashable, Sendable {
     public var checks: [Check]
     /// The checks in SQL, which are not among `checks`.
     package var rules: [OwnRule] = []
+    /// Of their queries, and of the statements of workloads of kind `sql`. No file sets it.
+    package var stepLimit = StepLimit.standard
     /// What may go unluckily inside of the nodes.
     package var chaos = ChaosSettings()
     /// What a swarm varies; a plain run takes no notice of it.

@@ -7,6 +7,7 @@ import PatinaSimScenario
 package struct OwnTally: Sendable {
     private struct Counts {
         var (changed, unchanged, constrained) = (0, 0, 0)
+        var firstConstraint: String?
     }
 
     /// By workload; nil for one of another kind.
@@ -29,6 +30,7 @@ package struct OwnTally: Sendable {
     package mutating func refused(_ client: OwnTransaction, by node: Int, at now: Instant, _ reason: String) {
         if reason.contains("constraint failed") {
             counts[client.index]?.constrained += 1
+            if counts[client.index]?.constrained == 1 { counts[client.index]?.firstConstraint = reason }
         } else if !isOfOtherSchema(reason) {
             failures += 1
             firstFailure = firstFailure ?? (now, "node:\(node) cannot run workload.\(client.index): \(reason)")
@@ -50,6 +52,12 @@ package struct OwnTally: Sendable {
         }
         guard !parts.isEmpty else { return [] }
         let failure = firstFailure.map { "\(failures) times; first at \($0.at) \($0.detail)" }
-        return [SimulationReport.CheckResult(name: "own SQL runs", valid: failure == nil, detail: failure ?? parts.joined(separator: "; "))]
+        let (name, tally) = ("own SQL runs", parts.joined(separator: "; "))
+        if failure == nil, let idle = counts.firstIndex(where: { $0.map { $0.changed + $0.unchanged } == 0 }) {
+            let reason = counts[idle]?.firstConstraint ?? "none came, or its node was down or had another schema, or the run ended first"
+            let detail = "not judged: no client of workload.\(idle) came through: \(reason); \(tally)"
+            return [SimulationReport.CheckResult(name: name, valid: true, detail: detail, isJudged: false)]
+        }
+        return [SimulationReport.CheckResult(name: name, valid: failure == nil, detail: failure ?? tally)]
     }
 }

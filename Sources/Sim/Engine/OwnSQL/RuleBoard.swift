@@ -26,18 +26,24 @@ package struct RuleBoard: Sendable {
         /// Set once it can change no more.
         var verdict: (valid: Bool, detail: String)?
         var looks = 0
+        /// It was judged once, with the answers of all.
+        var hasBegun = false
+        /// Its query cannot be run, which is a failure wherever the cluster stands.
+        var isFaulty = false
     }
 
     /// Rows that a failure shows, and bytes of each value.
     private static let rowsShown = 5
     private static let bytesShown = 60
 
+    private let limit: StepLimit
     private var entries: [Entry] = []
     /// When a rule was first seen to be broken, other than at rest.
     package private(set) var firstViolation: Instant?
 
     package init(scenario: Scenario, faults: FaultPlan) {
         let (end, count) = (Instant.zero + scenario.duration, scenario.topology.nodes)
+        limit = scenario.stepLimit
         // Nothing is drawn: the selectors are fixed.
         var unused = Random(seed: 0)
         for rule in scenario.rules {
@@ -70,13 +76,18 @@ package struct RuleBoard: Sendable {
         }
     }
 
+    /// Until then the answer of one node is not enough: the others would count as down.
+    package func hasBegun(_ rule: Int) -> Bool { entries[rule].hasBegun }
+
     package mutating func hear(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
 
     /// Looks at a rule by what the nodes answered last.
     package mutating func judge(_ rule: Int, at now: Instant) {
         let entry = entries[rule]
         guard entry.verdict == nil, let window = entry.window else { return }
-        let finding = Self.finding(entry)
+        let finding = self.finding(entry)
+        entries[rule].hasBegun = true
+        if case .failure = finding { entries[rule].isFaulty = true }
         if finding != .nobody { entries[rule].looks += 1 }
         switch (entry.rule.timing, finding) {
         case (.eventually, .nothing):
@@ -98,7 +109,7 @@ package struct RuleBoard: Sendable {
         case failure(String)
     }
 
-    private static func finding(_ entry: Entry) -> Finding {
+    private func finding(_ entry: Entry) -> Finding {
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in entry.nodes {
             switch entry.replies[node] {
@@ -110,16 +121,16 @@ package struct RuleBoard: Sendable {
         guard !answers.isEmpty else { return .nobody }
         guard entry.rule.isOfWhole else {
             let offending = answers.first { !$0.answer.rows.isEmpty }
-            return offending.map { .offence("node:\($0.node) finds what must not be, \(shown($0.answer))") } ?? .nothing
+            return offending.map { .offence("node:\($0.node) finds what must not be, \(Self.shown($0.answer))") } ?? .nothing
         }
         if let long = answers.first(where: \.answer.isCut) {
             return .failure("node:\(long.node) answers with more than \(QueryAnswer.rowsMaximum) rows; let each sum them up")
         }
         do throws(StoreError) {
-            let result = try entry.rule.rows(over: answers)
-            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(shown(result))")
+            let result = try entry.rule.rows(over: answers, limit: limit)
+            return result.rows.isEmpty ? .nothing : .offence("the answers of the nodes show what must not be, \(Self.shown(result))")
         } catch {
-            return .failure("the query cannot be run on the answers: \(error)")
+            return .failure("the query cannot be run on the answers: \(limit.reason(error))")
         }
     }
 
@@ -150,7 +161,7 @@ package struct RuleBoard: Sendable {
             func unjudged(_ reason: String) -> SimulationReport.CheckResult {
                 SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not judged: \(reason)", isJudged: false)
             }
-            if entry.rule.timing == .atRest, !isAtRest {
+            if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
                 return unjudged("the live nodes do not have the same versions at the end; let faults and workloads end earlier (run.drain)")
             }
             if let verdict = entry.verdict, !verdict.valid {

@@ -7,10 +7,15 @@ import PatinaStore
 final class OwnSQLState {
     var rules: RuleBoard
     var tally: OwnTally
+    /// By workload, and by rule.
+    let workloadBounds: [StepBound]
+    let ruleBounds: [StepBound]
 
     init(scenario: Scenario, faults: FaultPlan) {
         rules = RuleBoard(scenario: scenario, faults: faults)
         tally = OwnTally(scenario)
+        workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
+        ruleBounds = scenario.rules.map { _ in scenario.stepLimit.makeBound() }
     }
 }
 
@@ -25,11 +30,11 @@ extension Simulation {
 
     func clientReads(_ transaction: PlannedTransaction) {
         let host = hosts[transaction.node]
-        guard let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
-        switch ask(query, at: host, isFirstEnough: true) {
+        guard let ownSQL, let client = transaction.own, let query = client.query(at: moment(at: host)) else { return }
+        switch ask(query, at: host, within: ownSQL.workloadBounds[client.index], isFirstEnough: true) {
         case .silence: refuse(at: host)
         case .failure(let reason): clientRefused(client, at: host, reason)
-        case .rows(let answer) where answer.rows.isEmpty: ownSQL?.tally.done(client, changed: false)
+        case .rows(let answer) where answer.rows.isEmpty: ownSQL.tally.done(client, changed: false)
         case .rows(let answer): heap.push(.clientWrites(transaction, answer), at: (clock.now + client.think).nanoseconds)
         }
     }
@@ -38,6 +43,11 @@ extension Simulation {
         var transaction = transaction
         transaction.statements = transaction.own?.statements(at: moment(at: hosts[transaction.node]), after: answer) ?? []
         submit(transaction)
+    }
+
+    func bounded(_ transaction: PlannedTransaction, in store: Store) -> SharedTransaction {
+        guard let ownSQL, let client = transaction.own else { return SharedTransaction(transaction.statements) }
+        return ownSQL.workloadBounds[client.index].transaction(transaction.statements, in: store)
     }
 
     func clientRefused(_ client: OwnTransaction, at host: Host, _ reason: String) {
@@ -49,14 +59,17 @@ extension Simulation {
     private func moment(at host: Host) -> OwnTransaction.Moment { OwnTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
 
     /// Reads as a client does: what is committed, on a connection beside the writer.
-    private func ask(_ query: Statement, at host: Host, isFirstEnough: Bool = false) -> RuleBoard.Reply {
+    private func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> RuleBoard.Reply {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
             let reader = if let open = process.reader { open } else { try store.makeReader() }
             process.reader = reader
+            bound.begin(on: reader.interrupter)
+            defer { bound.end(on: reader.interrupter) }
             return .rows(try QueryAnswer(to: query, from: reader, isFirstEnough: isFirstEnough))
         } catch {
-            return error.isOfStorage || ownSQL?.tally.isOfOtherSchema("\(error)") == true ? .silence : .failure("\(error)")
+            let reason = scenario.stepLimit.reason(error)
+            return error.isOfStorage || ownSQL?.tally.isOfOtherSchema(reason) == true ? .silence : .failure(reason)
         }
     }
 
@@ -66,9 +79,9 @@ extension Simulation {
     func askRules(changed: Host? = nil, isEnd: Bool = false) {
         guard let ownSQL else { return }
         for (rule, question, nodes) in ownSQL.rules.due(at: clock.now, isEnd: isEnd) {
-            if let changed, !nodes.contains(changed.index) { continue }
+            if let changed, !nodes.contains(changed.index) || !ownSQL.rules.hasBegun(rule) { continue }
             for node in nodes where changed == nil || changed?.index == node || !hosts[node].isUp {
-                ownSQL.rules.hear(ask(question, at: hosts[node]), of: node, to: rule)
+                ownSQL.rules.hear(ask(question, at: hosts[node], within: ownSQL.ruleBounds[rule]), of: node, to: rule)
             }
             ownSQL.rules.judge(rule, at: clock.now)
         }
@@ -86,6 +99,6 @@ extension Simulation {
 }
 
 extension StoreError {
-    /// It says nothing about the statement.
-    var isOfStorage: Bool { isFatal || isPassing || self == .closed }
+    /// It says nothing about the statement. Nothing but its bound interrupts one in a simulation.
+    var isOfStorage: Bool { isFatal || isPassing && self != .interrupted || self == .closed }
 }

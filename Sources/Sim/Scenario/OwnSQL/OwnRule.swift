@@ -32,7 +32,7 @@ package struct OwnRule: Hashable, Sendable {
     package var at: Selector
     /// Of a rule about the whole: what each node is asked. `query` then reads the table `answers`.
     let each: String?
-    let query: String
+    var query: String
 
     /// What the report calls it.
     package var name: String { "\(timing.key) empty (\(title))" }
@@ -41,7 +41,7 @@ package struct OwnRule: Hashable, Sendable {
     package var isOfWhole: Bool { each != nil }
 
     /// Of a rule about the whole: its query's rows over the answers, of which there is one at least.
-    package func rows(over answers: [(node: Int, answer: QueryAnswer)]) throws(StoreError) -> QueryAnswer {
+    package func rows(over answers: [(node: Int, answer: QueryAnswer)], limit: StepLimit) throws(StoreError) -> QueryAnswer {
         let columns = answers[0].answer.columns
         let connection = try Connection.beside(.file(":memory:"))
         defer { connection.close() }
@@ -58,12 +58,32 @@ package struct OwnRule: Hashable, Sendable {
         }
         // A view takes nothing but a query, and tells the names of its columns.
         try connection.execute("CREATE VIEW offences AS \(query)")
+        // Before the names: compiling it brings the functions that this SQLite lacks.
+        let rows = try connection.prepareUncached("SELECT * FROM offences")
         let names = try connection.prepareUncached("SELECT name FROM pragma_table_info('offences') ORDER BY cid")
         var result = QueryAnswer(columns: [])
         while try names.step() { result.columns.append(names.text(0)) }
-        let rows = try connection.prepareUncached("SELECT * FROM offences")
-        while !result.isCut, try rows.step() { result.append((0..<rows.columnCount).map(rows.value)) }
+        try limit.makeBound().run(on: connection) { () throws(StoreError) in
+            while !result.isCut, try rows.step() { result.append((0..<rows.columnCount).map(rows.value)) }
+        }
         return result
+    }
+}
+
+/// How many of SQLite's instructions one statement of a scenario's author may take. Without it a query that never ends would be a run that
+/// never does.
+package struct StepLimit: Hashable, Sendable {
+    /// A second or two.
+    package static let standard = StepLimit(steps: 50_000_000)
+
+    let steps: Int
+
+    package func makeBound() -> StepBound { StepBound(maximum: steps) }
+
+    /// What an error of a bounded statement says to its author.
+    package func reason(_ error: StoreError) -> String {
+        guard error == .interrupted else { return "\(error)" }
+        return "it takes more than \(steps) steps of SQLite; see that a recursion ends, and give large joins an index"
     }
 }
 

@@ -4,6 +4,9 @@ import PatinaTOML
 
 /// An empty store with one of a scenario's schemas, in which its SQL is tried before the run: a mistake is told with its line then.
 final class SQLRehearsal {
+    /// What takes longer is left to the run, which has real values for the parameters.
+    private static let limit = StepLimit(steps: 100_000)
+
     private let probe: SchemaProbe
     private let store: Store
     private let reader: StoreReader
@@ -30,6 +33,8 @@ final class SQLRehearsal {
         let key: String
         let message: String
         var suggestion: String?
+        /// It holds although the SQL fits another schema of the scenario.
+        var isFinal = false
     }
 
     /// - Returns: for each statement the table that it writes.
@@ -44,11 +49,13 @@ final class SQLRehearsal {
                     key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); AS gives one a name",
                     suggestion: Spelling.nearest(to: name, among: readable))
             }
+            let statement = template.bound { _ in .null }
             do throws(StoreError) {
-                _ = try store.transact([template.bound { _ in .null }])
+                try transact(statement)
             } catch {
                 if !Self.dependsOnValues(error) { throw Objection(key: "sql", message: "\(error), in: \(template.text)") }
             }
+            try demandColumns(in: statement.sql, "sql") { sql throws(StoreError) in try transact(Statement(sql, statement.parameters)) }
             let words = SQLWords(template.sql)
             let table = probe.tables.first { $0.lowercased() == words.target }
             if let table, let named = words.insertedColumns { try demandFixedDefaults(of: table, besides: named) }
@@ -60,25 +67,50 @@ final class SQLRehearsal {
     func rehearse(_ rule: OwnRule) throws(Objection) {
         let columns = try columns(of: rule.question, rule.isOfWhole ? "each" : "query")
         guard rule.isOfWhole else { return }
+        func ask(_ query: String) throws(StoreError) {
+            var rule = rule
+            rule.query = query
+            _ = try rule.rows(over: [(0, QueryAnswer(columns: columns))], limit: Self.limit)
+        }
         do throws(StoreError) {
-            _ = try rule.rows(over: [(0, QueryAnswer(columns: columns))])
+            try ask(rule.query)
         } catch {
             let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
-            throw Objection(key: "query", message: "\(error); beside each, query reads one table: \(table)")
+            if error != .interrupted { throw Objection(key: "query", message: "\(error); beside each, query reads one table: \(table)") }
+        }
+        try demandColumns(in: rule.query, "query", ask)
+    }
+
+    private func transact(_ statement: Statement) throws(StoreError) {
+        var only: SharedTransaction? = Self.limit.makeBound().transaction([statement], in: store)
+        for result in store.transactTogether(next: { only.take() }) { _ = try result.get() }
+    }
+
+    /// A rule about a column that is misspelt in double quotes would compare a text, and hold.
+    private func demandColumns(in sql: String, _ key: String, _ run: (String) throws(StoreError) -> Void) throws(Objection) {
+        guard let strict = SQLWords(sql).withBackquotes else { return }
+        do throws(StoreError) {
+            try run(strict)
+        } catch {
+            guard case .sqlite(_, let message, _) = error, message.hasPrefix("no such column") else { return }
+            throw Objection(key: key, message: "\(message), in \(key); double quotes are for names, and a text stands in single ones")
         }
     }
 
     private func columns(of query: Statement, _ key: String) throws(Objection) -> [String] {
+        let columns: [String]
         do throws(StoreError) {
-            return try reader.prepare(query).columns
+            columns = try reader.prepare(query).columns
         } catch {
             throw Objection(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
         }
+        try demandColumns(in: query.sql, key) { sql throws(StoreError) in _ = try reader.prepare(Statement(sql, query.parameters)) }
+        return columns
     }
 
     /// The statement was understood, and did not like the NULLs that stood in for its parameters.
     private static func dependsOnValues(_ error: StoreError) -> Bool {
-        guard case .sqlite(let code, let message, _) = error else { return false }
+        guard case .sqlite(let code, let message, _) = error else { return error == .interrupted }
         return code & 0xFF != 1 || !message.hasPrefix("no such") && message.lowercased().contains("json")
     }
 
@@ -92,7 +124,8 @@ final class SQLRehearsal {
             else { continue }
             throw Objection(
                 key: "sql",
-                message: "\(table).\(column) would take its default, and \(what) is not deterministic; give it a value: \(instead)")
+                message: "\(table).\(column) would take its default, and \(what) is not deterministic; give it a value: \(instead)",
+                isFinal: true)
         }
     }
 }
@@ -108,11 +141,14 @@ extension ScenarioReader {
             }
         }
         func attempt<T>(at path: [PathStep], _ body: (SQLRehearsal) throws(SQLRehearsal.Objection) -> T) throws(ScenarioError) -> T {
-            var objections: [SQLRehearsal.Objection] = []
+            var (results, objections): ([T], [SQLRehearsal.Objection]) = ([], [])
             for stage in stages {
-                do throws(SQLRehearsal.Objection) { return try body(stage) } catch { objections.append(error) }
+                do throws(SQLRehearsal.Objection) { results.append(try body(stage)) } catch { objections.append(error) }
             }
-            throw source.error(at: path + [.key(objections[0].key)], objections[0].message, suggestion: objections[0].suggestion)
+            let decisive = objections.first(where: \.isFinal)
+            if decisive == nil, let result = results.first { return result }
+            let objection = decisive ?? objections[0]
+            throw source.error(at: path + [.key(objection.key)], objection.message, suggestion: objection.suggestion)
         }
         for (index, workload) in scenario.workloads.enumerated() {
             guard let own = workload.own else { continue }

@@ -80,7 +80,8 @@ package struct SQLTemplate: Hashable, Sendable {
         return templates
     }
 
-    private static func parameter(_ text: String) throws(Condition.Mistake) -> (name: String, draw: Draw?) {
+    private static func parameter(_ written: String) throws(Condition.Mistake) -> (name: String, draw: Draw?) {
+        let text = written.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         let name = Quantity.trim(parts[0])
         guard parts.count == 2 else { return (name, nil) }
@@ -93,7 +94,13 @@ package struct SQLTemplate: Hashable, Sendable {
         guard !words.isEmpty else {
             throw Condition.Mistake(message: "{\(text)}: there is nothing to draw from; expected {\(name): 1..100} or {\(name): a b c}")
         }
-        guard words.contains(where: { $0.contains("..") }) else {
+        // Whoever writes 1-100 means no word.
+        let numerals = words[0].split(separator: "-")
+        let isDashed = words.count == 1 && numerals.count == 2 && numerals.allSatisfy { Int64($0) != nil }
+        guard isDashed || words.contains(where: { $0.contains("..") }) else {
+            guard !words.contains(where: { $0.hasSuffix(",") || $0.hasPrefix("'") || $0.hasPrefix("\"") }) else {
+                throw Condition.Mistake(message: "{\(text)}: the words to draw from have neither quotes nor commas: {\(name): a b c}")
+            }
             return (name, Draw(name: name, values: .choices(words.map { Int64($0).map(Value.integer) ?? .text(String($0)) })))
         }
         let ends = parts[1].split(separator: "..", omittingEmptySubsequences: false).map { Int64(Quantity.trim($0)) }
@@ -101,6 +108,22 @@ package struct SQLTemplate: Hashable, Sendable {
             throw Condition.Mistake(message: "{\(text)}: a range is two whole numbers of up to 18 digits, the smaller one first: 1..100")
         }
         return (name, Draw(name: name, values: .numbers(low...high)))
+    }
+
+    /// The first of its texts in quotes in which a parameter seems to stand. JSON has braces, too, and is left alone.
+    ///
+    /// - Parameter known: the names that need no definition here.
+    func textWithParameter(known: [String]) -> String? {
+        SQLWords(sql).strings.first { string in
+            string.split(separator: "{", omittingEmptySubsequences: false).dropFirst().contains { piece in
+                guard let end = piece.firstIndex(of: "}"), let (name, draw) = try? Self.parameter(String(piece[..<end])) else {
+                    return false
+                }
+                guard let draw else { return known.contains(name) || name.hasPrefix(Self.readPrefix) }
+                if case .choices(let words) = draw.values { return words.count > 1 && !piece[..<end].contains { ",'\"".contains($0) } }
+                return true
+            }
+        }
     }
 
     /// The statement with a value for each name.

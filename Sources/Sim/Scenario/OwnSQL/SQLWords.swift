@@ -2,15 +2,17 @@ import PatinaStore
 
 /// What the words of a statement say before it runs.
 struct SQLWords {
+    private let bytes: [UInt8]
     private let scanner: SQLScanner
     private let tokens: [SQLScanner.Token]
     /// Keywords in capitals.
     private let words: [String]
 
     init(_ sql: String) {
-        let scanner = SQLScanner(Array(sql.utf8))
+        bytes = Array(sql.utf8)
+        let scanner = SQLScanner(bytes)
         self.scanner = scanner
-        tokens = SQLScanner.tokens(of: Array(sql.utf8))
+        tokens = SQLScanner.tokens(of: bytes)
         words = tokens.map { scanner.text(of: $0) }
     }
 
@@ -18,6 +20,22 @@ struct SQLWords {
 
     /// What stands in single quotes.
     var strings: [String] { tokens.filter { $0.kind == .string }.map { scanner.name(of: $0) } }
+
+    /// It begins as a query does, unlike a PRAGMA or an EXPLAIN.
+    var beginsAsQuery: Bool { ["SELECT", "WITH", "VALUES"].contains(word(0)) }
+
+    /// The statement with backquotes for its double quotes; nil when it has none. What names no column in double quotes is a text to
+    /// SQLite, and in backquotes an error.
+    var withBackquotes: String? {
+        let quoted = tokens.filter { $0.kind == .quotedName && bytes[$0.range.lowerBound] == UInt8(ascii: "\"") }
+        guard !quoted.isEmpty else { return nil }
+        var result = bytes
+        for token in quoted.reversed() {
+            let name = scanner.name(of: token).split(separator: "`", omittingEmptySubsequences: false).joined(separator: "``")
+            result.replaceSubrange(token.range, with: Array("`\(name)`".utf8))
+        }
+        return String(decoding: result, as: UTF8.self)
+    }
 
     /// Where the name of the table stands that it writes.
     private var targetIndex: Int? {
@@ -47,8 +65,11 @@ struct SQLWords {
         let clock = "{now} is the node's clock in milliseconds: datetime({now} / 1000, 'unixepoch')"
         for index in words.indices {
             let name = words[index].uppercased()
-            if tokens[index].kind == .word, ["CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP"].contains(name) { return (name, clock) }
-            guard word(index + 1) == "(" else { continue }
+            let isCall = word(index + 1) == "("
+            if isCall || tokens[index].kind == .word, ["CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP"].contains(name) {
+                return (name, clock)
+            }
+            guard isCall else { continue }
             if name == "RANDOM" || name == "RANDOMBLOB" {
                 return ("\(name.lowercased())()", "{n: 1..100} is drawn from the seed, and {id} is a number that never comes twice")
             }

@@ -43,9 +43,11 @@ extension ScenarioReader {
                 throw table.error(key, "{\(name)} is drawn in two ways; a name has one value in a transaction, so give the other its own")
             }
         }
-        let openings = (known + ["n", "choice"]).flatMap { ["{\($0)}", "{\($0):"] } + ["{\(SQLTemplate.readPrefix)"]
-        for string in SQLWords(template.sql).strings where openings.contains(where: { string.contains($0) }) {
-            throw table.error(key, "'\(string)': parameters are bound, not pasted, so none stands in quotes; join them: 'user-' || {key}")
+        if let string = template.textWithParameter(known: known) {
+            throw table.error(
+                key,
+                "'\(string)': parameters are bound, not pasted, so none stands in quotes; write 'user-' || {key}, "
+                    + "or json_object('user', {key})")
         }
     }
 
@@ -65,6 +67,7 @@ extension ScenarioReader {
         guard table[key] != nil else { return nil }
         let templates = try templates(key, of: table)
         guard templates.count == 1 else { throw table.error(key, "\(key) is one SELECT, not \(templates.count) statements") }
+        guard SQLWords(templates[0].sql).beginsAsQuery else { throw table.error(key, "\(key) must be a SELECT") }
         return templates[0]
     }
 
@@ -111,7 +114,9 @@ extension ScenarioReader {
 
     private func plainQuery(_ key: String, of table: TableReader) throws(ScenarioError) -> String? {
         guard let template = try query(key, of: table) else { return nil }
-        guard template.names.isEmpty else { throw table.error(key, "{\(template.names[0])}: the query of a check has no parameters") }
+        if let parameter = template.names.first.map({ "{\($0)}" }) ?? template.textWithParameter(known: SQLTemplate.builtIn) {
+            throw table.error(key, "\(parameter): the query of a check has no parameters")
+        }
         return template.text
     }
 }

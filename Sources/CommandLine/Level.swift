@@ -14,7 +14,7 @@ struct Level {
         var spelling: String {
             switch parameter.kind {
             case .flag: names.last ?? ""
-            case .option: "\(names.last ?? "") <\(valueName)>"
+            case .option: (names.last ?? "") + (parameter.valueAlone == nil ? " <\(valueName)>" : " [<\(valueName)>]")
             case .argument: "<\(valueName)>"
             }
         }

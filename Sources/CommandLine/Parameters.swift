@@ -20,6 +20,8 @@ public class DeclaredParameter {
     let isText: Bool
     /// True when the command line has it.
     package fileprivate(set) var isGiven = false
+    /// Of an option whose value may be left out: what it is then.
+    fileprivate(set) var valueAlone: String?
 
     fileprivate init(
         _ kind: Kind, _ names: NameSpecification, _ help: ArgumentHelp, defaultText: String = "", isRequired: Bool = false,
@@ -84,6 +86,13 @@ public final class Option<Value>: DeclaredValue<Value> {
     /// An option that may be left out.
     public init<Given: ExpressibleByArgument>(name: NameSpecification = .long, help: ArgumentHelp) where Value == Given? {
         super.init(.option, name, help, initial: .some(nil), isText: Given.isText) { text, _ in try Given.parsed(text) }
+    }
+
+    /// An option that may be left out, or stand without a value, which is `alone` then. The next word is its value unless the
+    /// arguments need it: so a flag can come to take a value, and what people have written goes on to mean the same.
+    package init(name: NameSpecification = .long, help: ArgumentHelp, alone: String) where Value == String? {
+        super.init(.option, name, help, initial: .some(nil), isText: true) { text, _ in text }
+        valueAlone = alone
     }
 
     /// An option that may be left out, and whose text a function understands, or refuses with a `ValidationError`.

@@ -148,6 +148,7 @@ private struct Parser {
 
     /// The value of an option that stands in the next word.
     private mutating func next(for entry: Level.Entry) throws(Mistake) -> String {
+        if let alone = entry.parameter.valueAlone, !hasSpareWord { return alone }
         guard let word = rest.first, !isOption(word) else {
             var message = "missing value for '\(entry.spelling)'"
             if let word = rest.first, word != "--", level.entry(named: word) == nil {
@@ -157,6 +158,17 @@ private struct Parser {
         }
         rest.removeFirst()
         return word
+    }
+
+    /// True when the next word is no option, and the arguments that must be there can do without it.
+    private var hasSpareWord: Bool {
+        guard let first = rest.first, !isOption(first) else { return false }
+        let before = rest.prefix { $0 != "--" }
+        let plain = zip([""] + before, before).count { former, word in
+            !isOption(word) && level.entry(named: former)?.parameter.kind != .option
+        }
+        let missing = level.entries.count { $0.parameter.kind == .argument && $0.parameter.isRequired && !$0.parameter.isGiven }
+        return plain + rest.dropFirst(before.count + 1).count > missing
     }
 
     private mutating func give(_ text: String, to entry: Level.Entry) throws(Mistake) {

@@ -1,4 +1,5 @@
 import PatinaCommandLine
+import PatinaIO
 import PatinaSim
 
 struct SimShow: ParsableCommand {
@@ -113,19 +114,29 @@ struct SimMutants: ParsableCommand {
     func run() throws {
         guard !files.isEmpty else { return catalogue.print(Catalogue.mutants) }
         // A hunt takes minutes, and a table would show nothing before its end.
-        let form = catalogue.form == .table ? nil : catalogue.form
+        let isForEyes = catalogue.form == .table
+        let form = isForEyes ? nil : catalogue.form
         var printer = form.map { RowPrinter($0, columns: Listing(markdown: MutantHunt.header).columns) }
-        if printer == nil { Output.bytes(Array(MutantHunt.header.utf8)) }
+        if catalogue.form == nil { Output.bytes(Array(MutantHunt.header.utf8)) }
         let isComplete: Bool
         do {
             isComplete = try MutantHunt(files: files, seeds: seeds).run { line in
-                if printer == nil { Output.bytes(Array(line.utf8)) }
-                printer?.add(Listing.cells(ofMarkdown: line.dropLast()))
+                let cells = Listing.cells(ofMarkdown: line.dropLast())
+                if catalogue.form == nil { Output.bytes(Array(line.utf8)) }
+                if isForEyes { Output.line(Self.sentence(cells.map(\.cellText))) }
+                printer?.add(cells)
                 Output.flush()
             }
         } catch {
             throw Failure("\(error)", code: 2)
         }
         if !isComplete { throw ExitCode(1) }
+    }
+
+    /// - Parameter cells: a row of the table of a hunt.
+    private static func sentence(_ cells: [String]) -> String {
+        let (seed, found) = (cells[cells.count - 2], cells[cells.count - 1])
+        let end = UInt64(seed) == nil ? "SURVIVES, \(seed) seeds fails" : "dies at seed \(seed) of \(found)"
+        return VisibleText.shown("\(cells[0]) in \(cells[1]): \(end)")
     }
 }

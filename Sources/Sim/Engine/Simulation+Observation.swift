@@ -180,6 +180,7 @@ extension Simulation {
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers,
             chaos: scenario.chaos.points.map { SimulationReport.Strikes(point: $0.name, count: metrics.strikes(of: $0)) })
         report.faults = referee.faultOutcomes
+        names.rename(in: &report)
         return report
     }
 }

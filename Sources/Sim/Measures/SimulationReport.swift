@@ -60,6 +60,8 @@ public struct SimulationReport: Hashable, Sendable {
         public var mustOccur = false
         /// False when the engine could not find out; `valid` then says nothing.
         public var isJudged = true
+        /// Of a rule in SQL that is broken: what the nodes answered.
+        package var answers: RuleAnswers?
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
         {

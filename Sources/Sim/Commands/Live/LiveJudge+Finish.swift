@@ -50,6 +50,7 @@ extension LiveJudge {
             wallTime: scenario.duration, events: lives.reduce(0) { $0 + $1.steps }, messagesDelivered: metrics.deliveredMessages,
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers)
         report.faults = referee.faultOutcomes
+        NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
         return LiveVerdict(
             report: report, scenario: scenario,
             metrics: MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live),

@@ -30,7 +30,7 @@ package final class LiveJudge: ClusterView {
     var lives: [RecordedLife] = []
     var agents: [RecordedAgent]
     var agentOf: [ActorID: Int] = [:]
-    private var nodeOf: [Address: Int] = [:]
+    private(set) var nodeOf: [Address: Int] = [:]
     let referee: Referee
     let timeline: NetworkTimeline
     var network: Network

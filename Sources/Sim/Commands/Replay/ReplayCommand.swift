@@ -15,6 +15,8 @@ public struct ReplayCommand: Sendable {
     public var node: Int?
     /// Compare with this run in place of a run by this build.
     public var against: String?
+    /// The mistake that the nodes of the run had: its folder does not say.
+    public var mutant: Mutant?
 
     /// Entries that are shown before and after the place where it stops, nodes that are shown, and entries of a divergence.
     private static let before = 20
@@ -62,7 +64,7 @@ public struct ReplayCommand: Sendable {
             }
             other = (second.traceHash, second.digests, against)
         } else {
-            let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed)
+            let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
             simulation.startRecording()
             let report = simulation.run()
             other = (report.traceHash, simulation.referee.recorder?.digests, "this build")
@@ -86,7 +88,7 @@ public struct ReplayCommand: Sendable {
     }
 
     private func steps(_ recorded: RunDirectory, from first: UInt64, to last: UInt64) -> [String] {
-        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed)
+        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
         simulation.startRecording()
         var number: UInt64 = 0
         var lines: [String] = []
@@ -99,7 +101,7 @@ public struct ReplayCommand: Sendable {
             lines.append(
                 lines.count == Self.divergenceMaximum ? "  …" : "  step \(number) at \(now): \(simulation.line(happening))")
         }
-        return lines
+        return lines.map(simulation.names.named)
     }
 
     // MARK: Showing
@@ -130,7 +132,7 @@ public struct ReplayCommand: Sendable {
     }
 
     private func show(_ recorded: RunDirectory, until text: String) throws(ScenarioError) -> Outcome {
-        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed)
+        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
         simulation.startRecording()
         let place = try place(text, in: simulation)
         var number: UInt64 = 0
@@ -170,6 +172,6 @@ public struct ReplayCommand: Sendable {
                 if recent.count > known { shown += 1 }
             })
         lines += ["", "what happens next:"] + recent
-        return Outcome(isIdentical: true, lines: lines)
+        return Outcome(isIdentical: true, lines: lines.map(simulation.names.named))
     }
 }

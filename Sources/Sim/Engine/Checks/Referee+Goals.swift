@@ -71,7 +71,9 @@ extension Referee {
             let nodes = nodes(of: check, in: cluster)
             checks.look(check, at: now) { tracker in
                 // Nobody contradicts, and nobody agrees.
-                guard nodes.contains(where: \.isUp) else { return "no node is live" }
+                guard nodes.contains(where: \.isUp) else {
+                    return cluster.observed.contains(where: \.isUp) ? "no live node is among those that where names" : "no node is live"
+                }
                 return switch goal {
                 case .caughtUp: missing(&tracker, at: nodes, in: cluster)
                 case .converged: Agreement.difference(between: nodes, in: cluster)

@@ -100,7 +100,9 @@ package final class Referee {
         switch news {
         case .begun(let giver, let offset, _):
             if offset > 0 { metrics.copies.resumed += 1 }
-            text = "takes a copy from \(giver), from byte \(offset) on"
+            text =
+                "takes a copy from \(Host.index(of: giver, among: scenario.topology.nodes).map { "node:\($0)" } ?? "\(giver)"), "
+                + "from byte \(offset) on"
         case .installed(_, let bytes):
             metrics.copies.installed += 1
             text = "has installed a copy of \(bytes) bytes"

@@ -30,6 +30,7 @@ package struct RuleBoard: Sendable {
         var hasBegun = false
         /// Its query cannot be run, which is a failure wherever the cluster stands.
         var isFaulty = false
+        var answers: RuleAnswers?
     }
 
     /// Rows that a failure shows, and bytes of each value.
@@ -100,7 +101,9 @@ package struct RuleBoard: Sendable {
         case (_, .offence(let what)), (_, .failure(let what)): entries[rule].verdict = (false, "at \(now) \(what)")
         case (_, .nothing), (_, .nobody): break
         }
-        if entries[rule].verdict?.valid == false, entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
+        guard entries[rule].verdict?.valid == false else { return }
+        entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown)
+        if entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
     }
 
     private enum Finding: Equatable {
@@ -165,7 +168,9 @@ package struct RuleBoard: Sendable {
                 return unjudged("the live nodes do not have the same versions at the end; let faults and workloads end earlier (run.drain)")
             }
             if let verdict = entry.verdict, !verdict.valid {
-                return SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
+                var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
+                result.answers = entry.answers
+                return result
             }
             guard entry.window != nil else { return unjudged("\(entry.rule.timing.after?.text ?? "") does not come in this run") }
             guard entry.looks > 0 else { return unjudged("no node could be asked") }

@@ -26,13 +26,13 @@ package struct OwnRule: Hashable, Sendable {
     }
 
     /// What its author calls it.
-    let title: String
+    package let title: String
     package var timing: Timing
     /// The nodes that are asked.
     package var at: Selector
     /// Of a rule about the whole: what each node is asked. `query` then reads the table `answers`.
-    let each: String?
-    var query: String
+    package let each: String?
+    package var query: String
 
     /// What the report calls it.
     package var name: String { "\(timing.key) empty (\(title))" }

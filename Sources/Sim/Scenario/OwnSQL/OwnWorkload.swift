@@ -8,7 +8,7 @@ package struct OwnWorkload: Hashable, Sendable {
     package let read: SQLTemplate?
     /// From the answer to the transaction.
     let think: ClosedRange<Duration>
-    let statements: [SQLTemplate]
+    package let statements: [SQLTemplate]
     /// There is one transaction, at the workload's `from`.
     package let isOnce: Bool
     /// For each statement the table that it writes, as the schema spells it.

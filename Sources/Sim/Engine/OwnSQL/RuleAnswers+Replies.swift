@@ -1,0 +1,57 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+
+extension RuleAnswers {
+    /// - Parameters:
+    ///   - replies: the last one of each node of the cluster.
+    ///   - shown: how a value is written.
+    init(to rule: OwnRule, of nodes: [Int], replies: [RuleBoard.Reply], at now: Instant, shown: (Value) -> String) {
+        self.init(moment: now)
+        func table(_ answer: QueryAnswer) -> Table {
+            let rows = answer.rows.prefix(Self.rowsMaximum).map { $0.map(shown) }
+            return Table(columns: answer.columns, rows: rows, count: answer.rows.count, isCut: answer.isCut)
+        }
+        // Answers are the same when all of them is, not only what is shown.
+        struct Said: Hashable {
+            var answer: QueryAnswer?
+            var failure: String?
+        }
+        var places: [Said: Int] = [:]
+        var all: [Group] = []
+        var answers: [(node: Int, answer: QueryAnswer)] = []
+        for node in nodes {
+            var said = Said()
+            switch replies[node] {
+            case .rows(let answer): said.answer = answer
+            case .failure(let reason): said.failure = reason
+            case .silence: break
+            }
+            if let answer = said.answer { answers.append((node, answer)) }
+            if let place = places[said] {
+                all[place].nodes.append(node)
+            } else {
+                places[said] = all.count
+                all.append(
+                    Group(nodes: [node], reply: said.answer.map { .rows(table($0)) } ?? said.failure.map { .failure($0) } ?? .silence))
+            }
+        }
+        all = all.filter(\.saysSomething) + all.filter { !$0.saysSomething }
+        groups = Array(all.prefix(Self.groupsMaximum))
+        nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
+        // Where the query cannot be run, the check's sentence says why.
+        if rule.isOfWhole, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = try? rule.rows(over: answers) {
+            whole = table(result)
+        }
+    }
+}
+
+extension RuleAnswers.Group {
+    fileprivate var saysSomething: Bool {
+        switch reply {
+        case .rows(let table): table.count > 0
+        case .failure: true
+        case .silence: false
+        }
+    }
+}

@@ -87,6 +87,9 @@ struct SimReplay: ParsableCommand {
     @Option(help: ArgumentHelp("Compare with the run of this folder, in place of a new run.", valueName: "folder"))
     var against: String?
 
+    @Option(help: ArgumentHelp("The mistake with which the run was made, as with sim run.", valueName: "name"))
+    var mutant: String?
+
     @OptionGroup var format: FormatOptions
 
     func validate() throws {
@@ -103,8 +106,8 @@ struct SimReplay: ParsableCommand {
     }
 
     private func replayRecording() throws {
-        guard node == nil, against == nil else {
-            throw Failure("\(folder) is a recording of one agent: --node and --against are for simulated runs", code: 2)
+        guard node == nil, against == nil, mutant == nil else {
+            throw Failure("\(folder) is a recording of one agent: --node, --against and --mutant are for simulated runs", code: 2)
         }
         let replay = RecordingReplay(path: folder)
         let report: RecordingReport
@@ -127,6 +130,7 @@ struct SimReplay: ParsableCommand {
         command.until = until
         command.node = node
         command.against = against
+        command.mutant = try mutant.map(SimRun.mistake)
         let outcome: ReplayCommand.Outcome
         do {
             outcome = try command.run()
@@ -164,18 +168,21 @@ struct Compare: ParsableCommand {
 
     @OptionGroup var format: FormatOptions
 
-    @Flag(help: "Print an HTML page.")
-    var html = false
+    @Option(
+        help: ArgumentHelp("Write the comparison to this file as one page, too; without a file, print the page.", valueName: "file"),
+        alone: "-")
+    var html: String?
 
     func run() throws {
         let comparison: Comparison
         do {
             comparison = try CompareCommand.run(left, right, floor: floor)
+            if let html, html != "-" { try CompareCommand.writePage(of: comparison, to: html) }
         } catch {
             throw Failure("\(error)", code: 2)
         }
         format.print(report: comparison.json) {
-            if html { return Output.bytes(Array(comparison.html.utf8)) }
+            if html == "-" { return Output.bytes(Array(CompareCommand.page(of: comparison).utf8)) }
             Output.line(comparison.title)
             for warning in comparison.warnings { Output.line("note: \(warning)") }
             for cells in [comparison.distanceCells, comparison.metricCells] {

@@ -80,7 +80,8 @@ public enum SimulationCommand {
         let metrics = MetricsDocument(report: report, scenario: scenario, metrics: simulation.referee.metrics, recorder: recorder)
         try write(metrics.json, to: "\(directory)/metrics.json")
         try write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
-        let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder)
+        var page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder)
+        page.mutant = simulation.mutant?.rawValue
         try write(page.html, to: "\(directory)/report.html")
         try write(recorder.digests.bytes, to: "\(directory)/trace.digests")
     }

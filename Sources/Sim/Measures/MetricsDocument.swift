@@ -143,7 +143,7 @@ extension MetricsDocument {
         scenarioHash = try top.required("scenario_hash").string()
         seed = try top.required("seed").whole()
         nodes = Int(clamping: try top.required("nodes").whole())
-        duration = .microseconds(Int64((try top.required("seconds").number() * 1_000_000).rounded()))
+        duration = try Self.duration("seconds", of: top)
         metrics = []
         for (name, value) in try top.required("metrics").members() {
             metrics.append(SimulationReport.Metric(name: name, value: try value.number()))
@@ -159,16 +159,27 @@ extension MetricsDocument {
             guard zip(buckets, buckets.dropFirst()).allSatisfy({ $0.upTo < $1.upTo }) else {
                 throw JSONFailure("the buckets of \(name) are not in ascending order")
             }
+            guard buckets.reduce(0, { $0 + Double($1.count) }) <= Self.largest else {
+                throw JSONFailure("the buckets of \(name) count more than any run does")
+            }
             distributions.append(Distribution(name: name, buckets: buckets))
         }
         let stored = try top.required("series")
-        series = Series(
-            interval: .microseconds(Int64((try stored.required("interval_seconds").number() * 1_000_000).rounded())), columns: [])
+        series = Series(interval: try Self.duration("interval_seconds", of: stored), columns: [])
         for (name, value) in try stored.members() where name != "interval_seconds" {
             var values: [Double?] = []
             for each in try value.elements() { values.append(try each.numberOrNull()) }
             series.columns.append(Series.Column(name: name, values: values))
         }
+    }
+
+    /// Seconds, and what a distribution counts. Sums over many runs stay within 64 bits with it.
+    private static let largest = 1e12
+
+    private static func duration(_ name: String, of document: JSONDocument) throws(JSONFailure) -> Duration {
+        let seconds = try document.required(name).number()
+        guard (0...largest).contains(seconds) else { throw JSONFailure("\"\(name)\" is \(seconds): no run is that long") }
+        return .microseconds(Int64((seconds * 1_000_000).rounded()))
     }
 }
 

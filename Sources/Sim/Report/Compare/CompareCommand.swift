@@ -20,15 +20,33 @@ public enum CompareCommand {
         }
     }
 
-    private static func side(_ path: String) throws(ScenarioError) -> Comparison.Side {
-        var files: [String] = []
-        if !FileAccess.isDirectory(path) {
-            files = [path]
-        } else if FileAccess.exists("\(path)/metrics.json") {
-            files = ["\(path)/metrics.json"]
-        } else {
-            files = FileAccess.names(in: path).map { "\(path)/\($0)/metrics.json" }.filter(FileAccess.exists)
+    /// The comparison as one page, with the checks and scenarios that lie beside the metrics of its runs.
+    package static func page(of comparison: Comparison) -> String {
+        func folder(_ side: Comparison.Side) -> ComparedSide { ComparedSide(side, files: files(of: side.name)) }
+        return ComparisonPage(comparison: comparison, left: folder(comparison.left), right: folder(comparison.right)).html
+    }
+
+    /// - Throws: when the file cannot be written, or is a result: whoever names one there has mixed up the words.
+    package static func writePage(of comparison: Comparison, to file: String) throws(ScenarioError) {
+        guard !file.hasSuffix(".json"), !file.hasSuffix(".toml"), !FileAccess.isDirectory(file) else {
+            throw ScenarioError(file: file, line: nil, message: "this is no place for the page; name a file such as comparison.html")
         }
+        do {
+            try FileAccess.write(Array(page(of: comparison).utf8), to: file)
+        } catch {
+            throw ScenarioError(file: file, line: nil, message: "the page cannot be written: \(error.reason)")
+        }
+    }
+
+    /// The `metrics.json` of each run of a result.
+    private static func files(of path: String) -> [String] {
+        guard FileAccess.isDirectory(path) else { return [path] }
+        if FileAccess.exists("\(path)/metrics.json") { return ["\(path)/metrics.json"] }
+        return FileAccess.names(in: path).map { "\(path)/\($0)/metrics.json" }.filter(FileAccess.exists)
+    }
+
+    private static func side(_ path: String) throws(ScenarioError) -> Comparison.Side {
+        let files = files(of: path)
         guard !files.isEmpty, files.count <= runsMaximum else {
             throw ScenarioError(
                 file: path, line: nil,

@@ -7,6 +7,8 @@ struct LamportDiagram {
     let recorder: RunRecorder
     /// What was violated, in a sentence; nil when nothing was.
     let violation: String?
+    /// What failed is about rows: the nodes' questions who is alive would only hide the messages that carry them.
+    var isAboutRows = false
 
     /// Lifelines and messages that are drawn.
     static let nodesMaximum = 10
@@ -35,6 +37,7 @@ struct LamportDiagram {
 
     private func choose(_ messages: [RecordedMessage], around moment: Int64) -> (nodes: [Int], messages: [RecordedMessage]) {
         let focus = named
+        let messages = isAboutRows ? messages.filter { $0.traffic != .membership } : messages
         let candidates = focus.isEmpty ? messages : messages.filter { focus.contains($0.from) || focus.contains($0.to) }
         let before = candidates.filter { $0.sent <= moment }.suffix(Self.messagesMaximum - Self.following)
         let near = Array(before) + candidates.filter { $0.sent > moment }.prefix(Self.following)
@@ -53,14 +56,16 @@ struct LamportDiagram {
         let (nodes, messages) = choose(window.messages, around: window.moment)
         var text = "<figure id=\"lamport\" class=\"wide\"><figcaption><h3>Messages around \(window.what)</h3>"
         if let violation { text += "<p>\(Markup.escape(violation))</p>" }
-        text += "<p>\(messages.count) messages between \(nodes.count) nodes. Rows are in the order of events; times are not to scale.</p>"
+        text += "<p>\(messages.count) messages between \(nodes.count) nodes. Time runs downwards, not to scale; an arrow goes from sender "
+        text += "to receiver, and the dashed line across is that moment."
+        text += isAboutRows ? " Messages about membership are left out.</p>" : "</p>"
         text += "<ul class=\"legend\">"
-        for traffic in TrafficClass.allCases where traffic != .unknown || messages.contains(where: { $0.traffic == .unknown }) {
+        for traffic in TrafficClass.allCases where messages.contains(where: { $0.traffic == traffic }) {
             text += "<li><svg width=\"34\" height=\"12\">\(stroke("M1 6H33", traffic))</svg>\(traffic.word)</li>"
         }
         text += "<li><svg width=\"20\" height=\"12\"><path d=\"M5 1l10 10m0 -10l-10 10\" class=\"lost\"/></svg>lost on the way</li>"
         text += "</ul></figcaption>"
-        return text + svg(nodes, messages, moment: window.moment) + "</figure>\n"
+        return text + "<div class=\"scroll\">" + svg(nodes, messages, moment: window.moment) + "</div></figure>\n"
     }
 
     private func stroke(_ data: String, _ traffic: TrafficClass, marker: Bool = false) -> String {
@@ -96,12 +101,14 @@ struct LamportDiagram {
             text += "<path d=\"M\(Markup.point(x(node))) \(Int(top) - 8)V\(Int(height) - 6)\" class=\"lifeline\"/>"
             text += "<text x=\"\(Markup.point(x(node)))\" y=\"16\" class=\"tick\" text-anchor=\"middle\">node \(node)</text>"
         }
+        // Red is for what went wrong.
+        let style = recorder.violation.moment == nil ? "moment" : "violation"
         var lastLabel = -1_000.0
         for (index, entry) in times.enumerated() {
             let y = top + Double(index) * Self.row + 6
             if entry.message < 0 {
-                text += "<path d=\"M\(Int(Self.left) - 4) \(Markup.point(y))H\(Int(Self.width) - 6)\" class=\"violation\"/>"
-                text += "<text x=\"\(Int(Self.left) - 10)\" y=\"\(Markup.point(y + 4))\" class=\"tick strong\" text-anchor=\"end\">"
+                text += "<path d=\"M\(Int(Self.left) - 4) \(Markup.point(y))H\(Int(Self.width) - 6)\" class=\"\(style)\"/>"
+                text += "<text x=\"\(Int(Self.left) - 10)\" y=\"\(Markup.point(y + 4))\" class=\"tick \(style)-time\" text-anchor=\"end\">"
                 text += "\(Self.time(entry.at))</text>"
                 lastLabel = y
             } else {

@@ -13,6 +13,8 @@ struct LineChart {
         var name: String
         var from: Double
         var to: Double
+        /// The number of the one line that it concerns; nil: all.
+        var line: Int?
     }
 
     var id: String
@@ -25,11 +27,13 @@ struct LineChart {
     var yMaximum: Double?
     var lines: [Line]
     var bands: [Band] = []
+    /// Where on the x axis a check was first seen to fail.
+    var violation: Double?
 
-    private static let width = 760.0
-    private static let height = 290.0
-    private static let left = 74.0
-    private static let right = 16.0
+    private static let width = 560.0
+    private static let height = 250.0
+    private static let left = 78.0
+    private static let right = 22.0
     private static let top = 22.0
     private static let bottom = 46.0
     /// Markers on each line.
@@ -41,7 +45,7 @@ struct LineChart {
     static let dashes = ["", "7 3", "2 3", "9 3 2 3"]
 
     var html: String {
-        var text = "<figure id=\"\(id)\"><figcaption><h3>\(Markup.escape(title))</h3>"
+        var text = "<figure id=\"\(Markup.escape(id))\"><figcaption><h3>\(Markup.escape(title))</h3>"
         if !explanation.isEmpty { text += "<p>\(Markup.escape(explanation))</p>" }
         text += legend + "</figcaption>"
         guard lines.contains(where: { $0.points.contains { $0.y != nil } }) else {
@@ -59,6 +63,9 @@ struct LineChart {
         if !bands.isEmpty {
             text += "<li><svg width=\"20\" height=\"12\"><rect width=\"20\" height=\"12\" class=\"band\"/></svg>a fault is active</li>"
         }
+        if violation != nil {
+            text += "<li><svg width=\"12\" height=\"14\"><path d=\"M6 0V14\" class=\"violation\"/></svg>first violation</li>"
+        }
         return text + "</ul>"
     }
 
@@ -72,7 +79,7 @@ struct LineChart {
     }
 
     private func y(_ value: Double, _ largest: Double) -> Double {
-        Self.height - Self.bottom - min(1, value / largest) * (Self.height - Self.top - Self.bottom)
+        Self.height - Self.bottom - min(1, max(0, value / largest)) * (Self.height - Self.top - Self.bottom)
     }
 
     private func path(_ data: String, _ index: Int) -> String {
@@ -103,7 +110,7 @@ struct LineChart {
             text +=
                 "<text x=\"\(Int(Self.left) - 8)\" y=\"\(at)\" class=\"tick\" dy=\"4\" text-anchor=\"end\">\(Markup.number(tick))</text>"
         }
-        for tick in Markup.ticks(to: xMaximum, count: 9) {
+        for tick in Markup.ticks(to: xMaximum, count: 7) {
             let at = Markup.point(x(tick))
             text += "<path d=\"M\(at) \(Int(bottom))v5\" class=\"axis\"/>"
             text += "<text x=\"\(at)\" y=\"\(Int(bottom) + 19)\" class=\"tick\" text-anchor=\"middle\">\(Markup.number(tick))</text>"
@@ -115,6 +122,7 @@ struct LineChart {
         text += "<text x=\"14\" y=\"\(middle)\" class=\"axistitle\" text-anchor=\"middle\" transform=\"rotate(-90 14 \(middle))\">"
         text += "\(Markup.escape(yTitle))</text>"
         for (index, line) in lines.enumerated() { text += draw(line, index, largest) }
+        if let violation { text += "<path d=\"M\(Markup.point(x(violation))) \(Int(Self.top))V\(Int(bottom))\" class=\"violation\"/>" }
         return text + "</svg>"
     }
 
@@ -126,8 +134,12 @@ struct LineChart {
             text += "<rect x=\"\(Markup.point(from))\" y=\"\(Int(Self.top))\" width=\"\(Markup.point(to - from))\" "
             text += "height=\"\(Markup.point(Self.height - Self.top - Self.bottom))\" class=\"band\"><title>\(Markup.escape(band.name)), "
             text += "\(Markup.number(band.from)) to \(Markup.number(band.to)) s</title></rect>"
+            if let line = band.line {
+                text += "<rect x=\"\(Markup.point(from))\" y=\"\(Int(Self.top) + 4 * line)\" width=\"\(Markup.point(to - from))\" "
+                text += "height=\"3\" class=\"m\(line)\"/>"
+            }
             // A name only where it does not run into the one before.
-            let length = Double(band.name.count) * 6.2
+            let length = Double(band.name.count) * 7
             if from >= free, from + length <= Self.width {
                 text +=
                     "<text x=\"\(Markup.point(from + 2))\" y=\"\(Int(Self.top) - 5)\" class=\"bandname\">\(Markup.escape(band.name))</text>"

@@ -33,6 +33,7 @@ struct TimelineChart {
         let rows = min(ids.count, Self.faultsMaximum) + shown.count
         let height = Self.top + Double(rows) * Self.row + 44
         var text = "<figure id=\"timeline\" class=\"wide\"><figcaption><h3>Timeline of each node</h3>"
+        text += "<p>When each fault was active, and when each node ran. A node that a partition cuts off is still up.</p>"
         if shown.count < recorder.nodes { text += "<p>\(shown.count) of \(recorder.nodes) nodes: those that changed most often.</p>" }
         if ids.count > Self.faultsMaximum { text += "<p>\(Self.faultsMaximum) of \(ids.count) faults.</p>" }
         text += """

@@ -1,0 +1,129 @@
+import PatinaJSON
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+
+/// One side of a comparison, with what lies beside the metrics of its runs: `report.json` and `scenario.toml`. Either may be missing
+/// or damaged; the page then says what it cannot show.
+struct ComparedSide {
+    /// How one check came out in all runs.
+    struct Tally {
+        let name: String
+        /// Tells checks of one name apart: the first is 0.
+        let number: Int
+        var held = 0
+        var unjudged = 0
+        /// Ascending.
+        var failingSeeds: [UInt64] = []
+        /// What was seen in the first run that failed, or else in the first run.
+        var detail: String
+    }
+
+    /// Different scenarios that are read, and runs whose faults are marked: a swarm has another one for each seed.
+    static let scenariosMaximum = 32
+
+    let side: Comparison.Side
+    private(set) var tallies: [Tally] = []
+    /// Runs that have a report, and the trace hashes of those that have one.
+    private(set) var reported = 0
+    private(set) var traceHashes: [String] = []
+    private(set) var settings: [ScenarioSettings] = []
+    /// When a fault was active in one of the runs.
+    private(set) var bands: [LineChart.Band] = []
+
+    /// - Parameter files: the `metrics.json` of each run, in the order of the side.
+    init(_ side: Comparison.Side, files: [String] = []) {
+        self.side = side
+        var hashes: [String] = []
+        var scenarios: [Scenario] = []
+        let runs = zip(side.runs, files).sorted { ($0.0.seed, $0.1) < ($1.0.seed, $1.1) }
+        for (place, (run, file)) in runs.enumerated() {
+            try? readReport(FileAccess.resolve("report.json", besides: file), seed: run.seed)
+            if !hashes.contains(run.scenarioHash), hashes.count < Self.scenariosMaximum {
+                let path = FileAccess.resolve("scenario.toml", besides: file)
+                // One that somebody has changed since is not what was run.
+                guard let scenario = try? Scenario.load(path: path), scenario.hash == run.scenarioHash,
+                    let read = try? ScenarioSettings(scenario)
+                else { continue }
+                hashes.append(run.scenarioHash)
+                scenarios.append(scenario)
+                settings.append(read)
+            }
+            if place < Self.scenariosMaximum, let known = hashes.firstIndex(of: run.scenarioHash) {
+                bands = Self.merged(bands + Self.bands(of: scenarios[known], seed: run.seed))
+            }
+        }
+    }
+
+    private mutating func readReport(_ file: String, seed: UInt64) throws {
+        let report = try JSONDocument.parse(try FileAccess.read(file))
+        let checks = try report.required("checks").elements().map { check in
+            (
+                name: try check.required("name").string(), valid: try? check["valid"]?.boolean(),
+                detail: try check.required("detail").string()
+            )
+        }
+        reported += 1
+        if let hash = try? report["trace_hash"]?.string() { traceHashes.append(hash) }
+        for (place, check) in checks.enumerated() {
+            let number = checks[..<place].count { $0.name == check.name }
+            let index = tallies.firstIndex { $0.name == check.name && $0.number == number } ?? tallies.count
+            if index == tallies.count { tallies.append(Tally(name: check.name, number: number, detail: check.detail)) }
+            if check.valid == nil {
+                tallies[index].unjudged += 1
+            } else if check.valid == true {
+                tallies[index].held += 1
+            } else {
+                if tallies[index].failingSeeds.isEmpty { tallies[index].detail = check.detail }
+                tallies[index].failingSeeds.append(seed)
+            }
+        }
+    }
+
+    func tally(like other: Tally) -> Tally? { tallies.first { $0.name == other.name && $0.number == other.number } }
+
+    /// Ascending, each once.
+    var seeds: [UInt64] { Set(side.runs.map(\.seed)).sorted() }
+
+    // MARK: Over time
+
+    /// Faults follow from scenario and seed alone, in both engines.
+    private static func bands(of scenario: Scenario, seed: UInt64) -> [LineChart.Band] {
+        let end = Instant.zero + scenario.duration
+        return FaultPlan(scenario: scenario, random: Random(seed: seed).fork("faults")).occurrences.filter { $0.start <= end }.map {
+            LineChart.Band(
+                name: scenario.faults[$0.fault].id, from: Double($0.start.nanoseconds) / 1e9,
+                to: Double(min($0.end ?? end, end).nanoseconds) / 1e9)
+        }
+    }
+
+    /// Those of one fault that overlap are one. By their beginning, and as many as a chart draws.
+    private static func merged(_ bands: [LineChart.Band]) -> [LineChart.Band] {
+        var result: [LineChart.Band] = []
+        for band in bands.sorted(by: { ($0.name, $0.from, $0.to) < ($1.name, $1.from, $1.to) }) {
+            if let last = result.last, last.name == band.name, band.from <= last.to {
+                result[result.count - 1].to = max(last.to, band.to)
+            } else {
+                result.append(band)
+            }
+        }
+        return Array(result.sorted { ($0.from, $0.name) < ($1.from, $1.name) }.prefix(LineChart.bandsMaximum))
+    }
+
+    /// The mean over the runs of the sum of some series, and the seconds between its values. Runs of another length than the first one
+    /// have other intervals, and are left out.
+    func mean(of names: [String]) -> (values: [Double?], interval: Double) {
+        let interval = side.runs.first?.series.interval ?? .zero
+        var sums: [(total: Double, runs: Int)] = []
+        for run in side.runs where run.series.interval == interval {
+            let columns = run.series.columns.filter { names.contains($0.name) }
+            for place in 0..<(columns.map(\.values.count).min() ?? 0) {
+                if place == sums.count { sums.append((0, 0)) }
+                // What no run measures could not be drawn.
+                let values = columns.compactMap { $0.values[place] }.filter { (0...1e15).contains($0) }
+                if !values.isEmpty { sums[place] = (sums[place].total + values.reduce(0, +), sums[place].runs + 1) }
+            }
+        }
+        return (sums.map { $0.runs == 0 ? nil : ($0.total / Double($0.runs) * 1e6).rounded() / 1e6 }, IndentedJSONWriter.seconds(interval))
+    }
+}

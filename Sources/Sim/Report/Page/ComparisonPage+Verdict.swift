@@ -1,0 +1,75 @@
+import PatinaSimMeasures
+
+/// What a comparison comes to, in one sentence.
+extension ComparisonPage {
+    /// With fewer runs on a side a difference may be chance, whatever its interval says.
+    private static let runsForEvidence = 10
+
+    var verdict: Fragment {
+        let void = unusable
+        let checks = checksClause
+        // Times of a machine that did not keep up say nothing of the code.
+        let speed = void.isEmpty ? speedClause : "the times cannot be compared"
+        let isSame = !left.traceHashes.isEmpty && left.traceHashes.count == left.side.runs.count && left.traceHashes == right.traceHashes
+        let sentence = "\(checks.text); \(isSame ? "a and b have the same trace hashes: exactly the same happened" : speed)."
+        let banner = void.isEmpty ? "" : Fragment.headline(id: "unusable", style: "void", void)
+        return "\(banner)\(Fragment.headline(id: "verdict", style: void.isEmpty ? checks.style : "open", [sentence]))"
+    }
+
+    private var unusable: [String] {
+        let all = [("a", left.side), ("b", right.side)] + (comparison.floor.map { [("the floor", $0)] } ?? [])
+        let void = all.filter { !$0.1.shortcomings.isEmpty }
+        guard !void.isEmpty else { return [] }
+        let which = void.map { letter, side in
+            side.runs.count == 1 ? "the run of \(letter)" : "\(side.shortcomings.count) of the \(side.runs.count) runs of \(letter)"
+        }
+        return ["⚠ Unusable: \(Wording.list(which)). Do not rely on the times and distances on this page."]
+            + void.map { letter, side in "In \(letter), \(side.shortcomings[0])." }
+            + ["Run again on a quieter machine or with fewer nodes, or take the unusable runs out of the folder."]
+    }
+
+    private var checksClause: (text: String, style: String) {
+        func failures(_ check: ComparedSide.Tally, in folder: ComparedSide) -> Int { folder.tally(like: check)?.failingSeeds.count ?? 0 }
+        func outcome(_ check: ComparedSide.Tally, _ letter: String, _ folder: ComparedSide) -> String {
+            guard let tally = folder.tally(like: check) else {
+                return folder.reported == 0 ? "is unknown in \(letter)" : "is not in \(letter)"
+            }
+            if tally.failingSeeds.isEmpty { return tally.held > 0 ? "holds in \(letter)" : "was not judged in \(letter)" }
+            return "fails in \(letter)" + (folder.reported > 1 ? " (\(tally.failingSeeds.count) of \(folder.reported) runs)" : "")
+        }
+        let failing = allTallies.filter { failures($0, in: left) + failures($0, in: right) > 0 }
+        // One that tells the sides apart says more than one that fails on both.
+        if let check = failing.first(where: { failures($0, in: left) == 0 || failures($0, in: right) == 0 }) ?? failing.first {
+            let others = failing.count > 1 ? ", and \(Wording.count(failing.count - 1, "other check")) failed somewhere" : ""
+            let isMended = right.reported > 0 && failing.allSatisfy { (right.tally(like: $0)?.held ?? 0) == right.side.runs.count }
+            let text = "“\(check.name)” \(outcome(check, "a", left)) and \(outcome(check, "b", right))\(others)"
+            return (text, isMended ? "valid" : "invalid")
+        }
+        if sides.contains(where: { $0.folder.reported < $0.folder.side.runs.count }) { return ("Not all checks are known", "open") }
+        if sides.contains(where: { !$0.folder.tallies.contains { $0.held > 0 } }) {
+            return ("One side has no check that was judged", "open")
+        }
+        let isComplete = (left.tallies + right.tallies).allSatisfy { $0.unjudged == 0 }
+        return ("Every check \(isComplete ? "" : "that was judged ")holds on both sides", "valid")
+    }
+
+    private var speedClause: String {
+        func row(_ figure: String) -> Comparison.MetricRow? { comparison.metrics.first { $0.name == "propagation.\(figure)" } }
+        guard comparison.propagationDistance != nil, let median = row("p50_ms") else { return "no write was timed on both sides" }
+        // A run without a measurement has zero for its percentiles, which would drag the mean down.
+        guard (left.side.runs + right.side.runs).allSatisfy({ ($0.distribution("propagation")?.count ?? 0) > 0 }) else {
+            return "in some runs no write reached another node, so the times are not compared"
+        }
+        func time(_ value: Double) -> String { "\(Markup.number(value < 100 ? (value * 10).rounded() / 10 : value.rounded())) ms" }
+        let tail = row("p99_ms")
+        let figures =
+            "a typical write reaches another node in \(time(median.left)) in a and \(time(median.right)) in b"
+            + (tail.map { " (99 of 100 within \(time($0.left)) and \(time($0.right)))" } ?? "")
+        guard min(left.side.runs.count, right.side.runs.count) >= Self.runsForEvidence else {
+            return "\(figures), in too few runs to tell a difference from chance"
+        }
+        let judged = [("the typical one", median)] + (tail.map { [("the slowest ones", $0)] } ?? [])
+        let findings = judged.filter(\.1.isDifferent).map { what, row in "\(row.delta > 0 ? "slower" : "faster") for \(what)" }
+        return findings.isEmpty ? "\(figures), which chance can explain" : "\(figures), so b is \(Wording.list(findings))"
+    }
+}

@@ -1,0 +1,253 @@
+import PatinaJSON
+import PatinaProtocol
+import PatinaSimMeasures
+
+/// Two results on one page. Its notes and tables of numbers are those of the comparison's text, whatever rows that has.
+struct ComparisonPage {
+    let comparison: Comparison
+    let left: ComparedSide
+    let right: ComparedSide
+
+    /// Values of one setting that are shown, where the runs of a side have several.
+    private static let valuesShown = 4
+
+    var sides: [(letter: String, folder: ComparedSide)] { [("a", left), ("b", right)] }
+
+    var html: String {
+        let names = sides.map { letter, folder -> Fragment in "<dt>\(letter)</dt><dd>\(Self.described(folder.side))</dd>" }
+        let floor: Fragment = comparison.floor.map { "<dt>floor</dt><dd>\(Self.described($0))</dd>" } ?? ""
+        let heading: Fragment = "<h1>a against b</h1><dl id=\"sides\">\(names)\(floor)</dl>\n"
+        let words: Fragment = "<h2>Words</h2>\n\(Glossary.all)"
+        let parts = [heading, verdict, notes, inputs, checks, ratios, distributions, series, numbers, words]
+        return Fragment.page(title: "\(left.side.name) against \(right.side.name)", parts).html
+    }
+
+    private static func described(_ side: Comparison.Side) -> Fragment {
+        let scenarios = Wording.list(Set(side.runs.map(\.scenario)).sorted())
+        return "\(Fragment.code(side.name)): \(Wording.count(side.runs.count, "\(engine(of: side)) run")) of \(scenarios)"
+    }
+
+    private static func engine(of side: Comparison.Side) -> String {
+        MetricsDocument.Engine.allCases.filter { engine in side.runs.contains { $0.engine == engine } }
+            .map { $0 == .sim ? "simulated" : "live" }.joined(separator: " or ")
+    }
+
+    private var notes: Fragment {
+        let items = comparison.warnings.map { note -> Fragment in "<li>\(note)</li>\n" }
+        return items.isEmpty ? "" : "<ul id=\"notes\" class=\"notes\">\(items)</ul>\n"
+    }
+
+    // MARK: Inputs
+
+    private var inputs: Fragment {
+        var rows: [[Fragment]] = []
+        func add(_ name: String, _ value: (ComparedSide) -> String) {
+            if value(left) != value(right) { rows.append([.text(name), .text(value(left)), .text(value(right))]) }
+        }
+        add("engine") { Self.engine(of: $0.side) }
+        add("seeds") { Wording.numbered("seed", $0.seeds) }
+        var remarks: [String] = []
+        let unread = sides.filter { $0.folder.settings.isEmpty }.map(\.letter)
+        let isSame = Set(left.side.runs.map(\.scenarioHash)) == Set(right.side.runs.map(\.scenarioHash))
+        if isSame {
+            remarks.append(rows.isEmpty ? "Nothing: engine, scenario and seeds are the same." : "The scenario is the same.")
+            if rows.isEmpty, !left.traceHashes.isEmpty, !right.traceHashes.isEmpty, Set(left.traceHashes) != Set(right.traceHashes) {
+                remarks.append("Yet the simulated runs differ, so another build of Patina made them, or a mutant.")
+            }
+        } else if !unread.isEmpty {
+            remarks.append("The scenarios differ. In what cannot be said: \(Wording.list(unread)) has no scenario.toml that fits its runs.")
+        } else {
+            rows += ScenarioSettings.differences(left.settings, right.settings).map {
+                [.code($0.path), Self.cell($0.left), Self.cell($0.right)]
+            }
+            if sides.contains(where: { $0.folder.settings.count == ComparedSide.scenariosMaximum }) {
+                remarks.append("The first \(ComparedSide.scenariosMaximum) different scenarios of a side were looked at.")
+            }
+        }
+        let table = rows.isEmpty ? "" : PageTable(id: "inputs", columns: [.word("input"), .prose("a"), .prose("b")], rows: rows).fragment
+        return "<h2>What differs in the inputs</h2>\n\(remarks.map(Fragment.paragraph))\(table)"
+    }
+
+    private static func cell(_ values: [String?]) -> Fragment {
+        let shown = values.prefix(valuesShown).enumerated().map { place, value -> Fragment in
+            "\(place == 0 ? "" : " or ")\(value.map(Fragment.code) ?? Fragment(markup: "<i>not there</i>"))"
+        }
+        return "\(shown)\(values.count > valuesShown ? " …" : "")"
+    }
+
+    // MARK: Checks
+
+    /// Those of a, then those that b alone has.
+    var allTallies: [ComparedSide.Tally] { left.tallies + right.tallies.filter { left.tally(like: $0) == nil } }
+
+    private var checks: Fragment {
+        let lacking = sides.filter { $0.folder.reported < $0.folder.side.runs.count }.map { letter, folder in
+            Fragment.paragraph(
+                "\(letter) has no readable report.json for \(folder.side.runs.count - folder.reported) of "
+                    + "\(Wording.count(folder.side.runs.count, "run")), whose checks are unknown.")
+        }
+        let rows = allTallies.map { [Fragment.text($0.name), Self.cell($0, of: left), Self.cell($0, of: right)] }
+        let table = rows.isEmpty ? "" : PageTable(id: "checks", columns: [.prose(""), .prose("a"), .prose("b")], rows: rows).fragment
+        return "<h2>Checks</h2>\n\(lacking)\(table)"
+    }
+
+    private static func cell(_ check: ComparedSide.Tally, of folder: ComparedSide) -> Fragment {
+        guard let tally = folder.tally(like: check) else { return folder.reported == 0 ? "<i>unknown</i>" : "<i>no such check</i>" }
+        let runs = tally.held + tally.unjudged + tally.failingSeeds.count
+        let seen = Wording.seen(tally.detail)
+        if let first = tally.failingSeeds.first {
+            guard runs > 1 else { return "<span class=\"invalid\">✗ failed</span><small>\(seen)</small>" }
+            let which = "\(tally.failingSeeds.count) of \(runs) runs (\(Wording.numbered("seed", tally.failingSeeds)))"
+            return "<span class=\"invalid\">✗ failed in \(which)</span><small>seed \(String(first)): \(seen)</small>"
+        }
+        guard tally.held > 0 else { return .explained("– not judged", seen) }
+        guard runs > 1 else { return "<span class=\"valid\">✓ holds</span><small>\(seen)</small>" }
+        let others = tally.unjudged == 0 ? "" : "; the others were not judged"
+        return "<span class=\"valid\">✓ holds in \(tally.held) of \(runs) runs</span>\(others)"
+    }
+
+    // MARK: Charts
+
+    private var distributions: Fragment {
+        guard !comparison.distances.isEmpty else { return "<h2>How long things take</h2>\n<p>No time was measured on both sides.</p>\n" }
+        let shown = [("a", left.side), ("b", right.side)] + (comparison.floor.map { [("floor", $0)] } ?? [])
+        let charts = comparison.distances.map { row -> String in
+            let pooled = shown.map { letter, side in
+                let buckets = DistributionDistance.pool(side.runs.compactMap { $0.distribution(row.name)?.buckets })
+                return (letter: letter, distribution: MetricsDocument.Distribution(name: row.name, buckets: buckets))
+            }.filter { $0.distribution.count > 0 }
+            let end = pooled.map { DistributionChart.percentile($0.distribution, 990) }.max() ?? 1
+            let lines = pooled.map { letter, distribution in
+                let name = "\(letter), measured \(Wording.count(Int(clamping: distribution.count), "time"))"
+                return LineChart.Line(name: name, points: DistributionChart.curve(distribution, to: end), isStep: true)
+            }
+            return LineChart(
+                id: "cdf-\(row.name.split(separator: ".").joined(separator: "_"))", title: row.name,
+                explanation: Wording.meaning(of: row.name).map { "T\($0.dropFirst())." } ?? "", xTitle: "duration (ms)",
+                yTitle: "at most so long (%)", xMaximum: end * 1.02, yMaximum: 105, lines: lines
+            ).html
+        }
+        return """
+            <h2>How long things take</h2>
+            <p>A curve says what share of the measurements of all runs took at most so long: further left is faster. The axis ends where \
+            99 of 100 of the slower side are.</p>
+            <div class="charts">\(Fragment(markup: charts.joined()))</div>
+            <section><h3>How far the curves are apart</h3>
+            <p>KS is the largest vertical gap between two curves, from 0 (the same) to 1 (no overlap). Wasserstein is the mean horizontal \
+            gap. “95%” is where the figure lies in 95 of 100 draws of whole runs; a floor is what two results of one kind differ by.</p>
+            \(Self.table("distances", comparison.distanceCells))</section>
+
+            """
+    }
+
+    private var series: Fragment {
+        func all(_ unit: String) -> [String] { TrafficClass.allCases.map { "\($0.word).\(unit)_per_second" } }
+        let shown: [(SeriesChart, [String])] = [
+            (.missing, ["versions.missing_worst"]), (.agreement, ["membership.agreement"]), (.median, ["propagation.p50_ms"]),
+            (.tail, ["propagation.p99_ms"]), (.messages, all("messages")), (.bytes, all("bytes")),
+        ]
+        let seconds = IndentedJSONWriter.seconds((left.side.runs + right.side.runs).map(\.duration).max() ?? .zero)
+        let bands = bands
+        let charts = shown.map { kind, names -> String in
+            let lines = sides.map { letter, folder in
+                let mean = folder.mean(of: names)
+                return kind.line(letter, mean.values, interval: mean.interval)
+            }
+            return kind.chart(lines, seconds: seconds, bands: bands).html
+        }
+        var remarks = ["Of missing writes the worst node is shown, of the slowest ones p99, and of messages and bytes all kinds together."]
+        if sides.contains(where: { $0.folder.side.runs.count > 1 }) {
+            remarks.append(
+                "A line is the mean over the runs of its side. A fault is shaded where it was active in one of the first "
+                    + "\(ComparedSide.scenariosMaximum) runs.")
+        }
+        if bands.contains(where: { $0.line != nil }) { remarks.append("A fault of one side only has a bar in that side’s colour on top.") }
+        for (letter, folder) in sides {
+            if folder.settings.isEmpty {
+                remarks.append("The faults of \(letter) are not marked: it has no scenario.toml that fits its runs.")
+            }
+            if Set(folder.side.runs.map(\.series.interval)).count > 1 {
+                remarks.append("Of \(letter) only the runs that are as long as its first one are drawn.")
+            }
+        }
+        return
+            "<h2>Over time</h2>\n<p>\(remarks.joined(separator: " "))</p><div class=\"charts\">\(Fragment(markup: charts.joined()))</div>"
+    }
+
+    /// A fault that both sides have at the same time is marked once.
+    private var bands: [LineChart.Band] {
+        func has(_ folder: ComparedSide, _ band: LineChart.Band) -> Bool {
+            folder.bands.contains { ($0.name, $0.from, $0.to) == (band.name, band.from, band.to) }
+        }
+        func own(_ band: LineChart.Band, _ line: Int) -> LineChart.Band {
+            LineChart.Band(name: "\(sides[line].letter): \(band.name)", from: band.from, to: band.to, line: line)
+        }
+        let all = left.bands.map { has(right, $0) ? $0 : own($0, 0) } + right.bands.filter { !has(left, $0) }.map { own($0, 1) }
+        return all.sorted { ($0.from, $0.name) < ($1.from, $1.name) }
+    }
+
+    // MARK: Numbers
+
+    /// - Parameter cells: the header first.
+    private static func table(_ id: String, _ cells: [[String]], pictures: ((String) -> Fragment)? = nil) -> Fragment {
+        var columns: [PageTable.Column] = (cells.first ?? []).enumerated().map { $0.offset == 0 ? .word($0.element) : .number($0.element) }
+        if pictures != nil { columns.append(.word("b against a")) }
+        let rows = cells.dropFirst().map { row -> [Fragment] in
+            let name = row.first ?? ""
+            let first: Fragment = "<span title=\"\(Wording.meaning(of: name) ?? "")\">\(name)</span>"
+            return [first] + row.dropFirst().map(Fragment.text) + (pictures.map { [$0(name)] } ?? [])
+        }
+        return PageTable(id: id, layout: .plain, columns: columns, rows: rows).fragment
+    }
+
+    private var ratios: Fragment {
+        let cells = comparison.ratioCells
+        guard !cells.isEmpty else { return "" }
+        return """
+            <h2>While no fault is active</h2>
+            <p>How long a write takes to reach another node in b, as a multiple of the same in a: 1 means the same. p50 is a typical \
+            write, p99 the slowest of a hundred.</p>
+            \(Self.table("ratios", cells))
+            """
+    }
+
+    private var numbers: Fragment {
+        let cells = comparison.metricCells
+        func isEqual(_ row: [String]) -> Bool { comparison.metrics.contains { $0.name == row.first && $0.left == $0.right } }
+        let (header, equal) = (Array(cells.prefix(1)), cells.dropFirst().filter(isEqual))
+        let differing = cells.dropFirst().filter { !isEqual($0) }
+        let same =
+            equal.isEmpty
+            ? "" : Fragment.folded("\(Wording.count(equal.count, "number")) equal on both sides", Self.table("equal", header + equal))
+        return """
+            <h2>Numbers</h2>
+            <p>Means over the runs; delta is b − a. Its interval comes from drawing whole runs again and again, and so needs two on each \
+            side; “differs” says that it does not include zero. The picture has the change as a dot and its interval as a line, from \
+            −100 % to +100 % of a. Point at a name for its meaning.</p>
+            \(differing.isEmpty ? "" : Self.table("metrics", header + differing, pictures: picture))\(same)
+            """
+    }
+
+    private func picture(of name: String) -> Fragment {
+        guard let row = comparison.metrics.first(where: { $0.name == name }), row.left != 0 else { return "" }
+        func x(_ delta: Double) -> String { Markup.point(60 + 54 * min(1, max(-1, delta / abs(row.left)))) }
+        let colour = row.isDifferent ? 1 : 0
+        let line: Fragment = row.interval.map { "<path d=\"M\(x($0.lowerBound)) 7H\(x($0.upperBound))\" class=\"line c\(colour)\"/>" } ?? ""
+        return """
+            <svg class="interval" viewBox="0 0 120 14" aria-hidden="true"><path d="M6 7H114" class="grid"/>\
+            <path d="M60 0V14" class="axis"/>\
+            \(line)<circle cx="\(x(row.delta))" cy="7" r="3" class="m\(colour)"/></svg>
+            """
+    }
+}
+
+/// The table of ratios, the header first; empty for a comparison that has none.
+private protocol RatioTable {
+    var ratioCells: [[String]] { get }
+}
+
+extension RatioTable {
+    var ratioCells: [[String]] { [] }
+}
+
+extension Comparison: RatioTable {}

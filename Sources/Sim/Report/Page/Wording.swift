@@ -1,0 +1,87 @@
+import PatinaProtocol
+import PatinaSimMeasures
+
+/// Parts of sentences for pages.
+enum Wording {
+    /// "1 row", "3 rows".
+    static func count(_ number: Int, _ noun: String) -> String { "\(Markup.number(Double(number))) \(noun)\(number == 1 ? "" : "s")" }
+
+    static func seconds(_ nanoseconds: Int64) -> String { "\(Markup.number(Double(nanoseconds) / 1e9)) s" }
+
+    /// "a", "a and b", "a, b and c"; of more than `most`, how many others there are.
+    static func list(_ words: [String], most: Int = 3) -> String {
+        let shown = words.count > most ? words.prefix(most) + ["\(words.count - most) more"] : words[...]
+        guard let last = shown.last, shown.count > 1 else { return shown.first ?? "" }
+        return shown.dropLast().joined(separator: ", ") + " and " + last
+    }
+
+    /// "node 3", "nodes 0–2 and 7", "seeds 1–10".
+    ///
+    /// - Parameter numbers: ascending.
+    static func numbered(_ noun: String, _ numbers: [some FixedWidthInteger]) -> String {
+        var ranges: [(first: String, last: String?)] = []
+        for (place, number) in numbers.enumerated() {
+            if place > 0, number - numbers[place - 1] == 1 {
+                ranges[ranges.count - 1].last = "\(number)"
+            } else {
+                ranges.append(("\(number)", nil))
+            }
+        }
+        let words = ranges.map { range in range.last.map { "\(range.first)–\($0)" } ?? range.first }
+        return "\(noun)\(numbers.count == 1 ? "" : "s") \(words.prefix(12).joined(separator: ", "))"
+            + (words.count > 12 ? " … (\(numbers.count) in all)" : "")
+    }
+
+    /// What a checker saw, with the times at its beginning as people write them: `15 s` for `15.000000s`.
+    static func seen(_ detail: String) -> String {
+        var words = detail.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
+        // Of a goal that was reached a checker gives two times and no more.
+        let isReached = words.count == 3 && words[1] == "after" && time(words[0]) != nil
+        // Behind the first node there may be rows of a user.
+        for place in words.indices.prefix(while: { !words[$0].hasPrefix("node:") && !words[$0].hasPrefix("(") }) {
+            if let short = time(words[place]) { words[place] = short }
+        }
+        return isReached ? "true after a wait of \(words[0]), which began at \(words[2])" : words.joined(separator: " ")
+    }
+
+    /// The same for a headline, without what only a reader of the protocol needs: when a wait began, and digests.
+    static func gist(_ detail: String) -> String {
+        var text = seen(detail)
+        if text.hasPrefix("not within "), let colon = text.firstRange(of: ": ") { text = String(text[colon.upperBound...]) }
+        for (opening, what) in [("the ledgers differ: ", "which transactions they have"), ("the rows differ: ", "their rows")] {
+            if text.hasPrefix(opening), let last = text.split(separator: ", ").last { return "\(last) in \(what)" }
+        }
+        return text.split(separator: " lacks {").joined(separator: " lacks the transactions {")
+    }
+
+    private static func time(_ word: String) -> String? {
+        var number = word.prefix { $0.isNumber || $0 == "." }
+        let rest = word.dropFirst(number.count)
+        guard rest == "s" || rest == "s:", number.dropLast(6).last == "." else { return nil }
+        while number.last == "0" { number.removeLast() }
+        if number.last == "." { number.removeLast() }
+        return "\(number) \(rest)"
+    }
+
+    /// What a number of a report, or a distribution, is; nil for one that another module declares.
+    static func meaning(of metric: String) -> String? {
+        for distribution in ReportMetrics.distributions {
+            let what = distribution.meaning.split(separator: " … ").joined(separator: " until ")
+            let from = distribution.meaning.split(separator: " … ")[0].contains(" is ") ? "from when" : "from"
+            let span =
+                distribution.meaning.contains(" … ") ? "\(from) \(what)" : "as propagation, but \(what.drop { $0 != "," }.dropFirst(2))"
+            if metric == distribution.name { return "the time \(span)" }
+            guard let figure = distribution.figures.first(where: { metric == "\(distribution.name).\($0.rawValue)" }) else { continue }
+            return switch figure {
+            case .count: "how often the time was measured \(span)"
+            case .p10: "10 of 100 of the times of \(distribution.name) are at most so many ms"
+            case .p50: "half of the times of \(distribution.name) are at most so many ms"
+            case .p90: "90 of 100 of the times of \(distribution.name) are at most so many ms"
+            case .p99: "99 of 100 of the times of \(distribution.name) are at most so many ms"
+            case .max: "the longest of the times of \(distribution.name), in ms"
+            }
+        }
+        if let definition = ReportMetrics.all.first(where: { $0.name == metric }) { return definition.meaning.filter { $0 != "`" } }
+        return metric.hasPrefix("live.") ? "how fast and exact the machine was in a live run; see docs/live.md" : nil
+    }
+}

@@ -121,6 +121,10 @@ extension String {
         #expect(failing.split(separator: "<dt>version</dt>").count == 3)
         let apart = try folder.run("apart", late.replacing("caught-up", with: "converged"))
         #expect(try apart.text(of: "verdict").contains("in time: 2 of 3 nodes differ from node:0 in which transactions they have.|"))
+        // The first in the file begins to wait at the moment at which the other one fails.
+        let second = "[[check]]\neventually = \"converged\"\nafter = \"1600ms\"\nwithin = \"100ms\"\n"
+        let two = try folder.run("two", Folder.sound + second + late.dropFirst(Folder.sound.count))
+        #expect(try two.text(of: "verdict").hasPrefix("✗ A node did not get earlier writes") && two.contains("2 of 4 checks failed"))
     }
 
     @Test("page: every number of a report has a meaning")

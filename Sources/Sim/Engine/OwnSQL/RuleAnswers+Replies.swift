@@ -6,7 +6,11 @@ extension RuleAnswers {
     /// - Parameters:
     ///   - replies: the last one of each node of the cluster.
     ///   - shown: how a value is written.
-    init(to rule: OwnRule, of nodes: [Int], replies: [RuleBoard.Reply], at now: Instant, shown: (Value) -> String) {
+    ///   - ofWhole: runs the query of a rule about the whole.
+    init(
+        to rule: OwnRule, of nodes: [Int], replies: [RuleBoard.Reply], at now: Instant, shown: (Value) -> String,
+        ofWhole: ([(node: Int, answer: QueryAnswer)]) -> QueryAnswer?
+    ) {
         self.init(moment: now)
         func table(_ answer: QueryAnswer) -> Table {
             let rows = answer.rows.prefix(Self.rowsMaximum).map { $0.map(shown) }
@@ -40,7 +44,7 @@ extension RuleAnswers {
         groups = Array(all.prefix(Self.groupsMaximum))
         nodesLeftOut = all.dropFirst(Self.groupsMaximum).reduce(0) { $0 + $1.nodes.count }
         // Where the query cannot be run, the check's sentence says why.
-        if rule.isOfWhole, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = try? rule.rows(over: answers) {
+        if rule.isOfWhole, !answers.isEmpty, !answers.contains(where: \.answer.isCut), let result = ofWhole(answers) {
             whole = table(result)
         }
     }

@@ -102,7 +102,9 @@ package struct RuleBoard: Sendable {
         case (_, .nothing), (_, .nobody): break
         }
         guard entries[rule].verdict?.valid == false else { return }
-        entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown)
+        entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
+            try? entry.rule.rows(over: $0)
+        }
         if entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
     }
 

@@ -9,12 +9,26 @@ extension ReportPage {
     /// Characters of what was seen that the headline has; the rest stands below.
     private static let headlineLength = 200
 
-    /// The places of the failed checks; the one that was violated first leads, where its sentence or its answers say when.
+    /// The places of the failed checks; the one that was violated first leads.
     var failed: [Int] {
         let places = report.checks.indices.filter { !report.checks[$0].valid }
         guard let moment = recorder.violation.moment.map(Instant.init(nanoseconds:)) else { return places }
-        let first = places.first { report.checks[$0].answers?.moment == moment || report.checks[$0].detail.contains("\(moment)") }
+        let plan = FaultPlan(scenario: scenario, random: Random(seed: report.seed).fork("faults"))
+        let first = places.first { place in
+            let check = report.checks[place]
+            if let answers = check.answers { return answers.moment == moment }
+            return check.detail.contains("at \(moment)") || deadline(of: place, in: plan) == moment
+        }
         return first.map { first in [first] + places.filter { $0 != first } } ?? places
+    }
+
+    /// When the time for a goal is up; nil for other checks.
+    private func deadline(of place: Int, in plan: FaultPlan) -> Instant? {
+        guard place < scenario.checks.count else { return nil }
+        var check = scenario.checks[place]
+        if case .only(let inner, _) = check { check = inner }
+        guard case .eventually(_, let after, let within) = check else { return nil }
+        return plan.time(of: after).map { min(.zero + scenario.duration, max(.zero, $0) + within) }
     }
 
     func words(of place: Int) -> CheckWords? { CheckWords(report.checks[place], at: place, in: scenario) }

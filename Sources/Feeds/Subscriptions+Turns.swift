@@ -158,7 +158,10 @@ extension Subscriptions {
             stopLongRun(of: subscription)
             subscription.isHardToTouch = false
             do throws(StoreError) {
-                let query = try evaluator.connection.examine(subscription.query)
+                var query = try evaluator.connection.examine(subscription.query)
+                // A column without a name is called by its expression, whose parameters have their numbers by now.
+                func isAlike(_ new: String, _ old: String) -> Bool { new == old || new.contains("?") && query.text.contains(new) }
+                if query.columns.elementsEqual(columns, by: isAlike) { query.columns = columns }
                 let plan = try plan(for: query)
                 guard plan.columns == columns else {
                     throw .statementRefused(message: "the schema changed, and the query has other columns now: subscribe again", sql: "")

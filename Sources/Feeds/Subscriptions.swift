@@ -213,6 +213,7 @@ public final class Subscriptions {
     /// Equal for queries that are the same, however their parameters are given.
     private static func identity(of query: EvaluationConnection.Query) -> String {
         var identity = query.expanded
+        if !query.parameters.isEmpty, QueryText.hasCrowdedParameter(query.text) { identity += "\u{0}\(query.text)" }
         // What SQLite writes of these does not tell all of them apart.
         for (number, value) in query.parameters.enumerated() {
             switch value {

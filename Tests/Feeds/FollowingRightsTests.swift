@@ -72,9 +72,41 @@ struct FollowingRightsTests {
             "SELECT :\u{FEFF}1e-- FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY\n, id FROM mine",
             "SELECT $a('), ' FROM mine WHERE (SELECT v FROM secret) = 1 ORDER BY ' FROM mine",
         ])
-    func smuggled(query: String) {
-        for client in [follow(query), node.follow(query)] { #expect(client.refusal?.description.hasPrefix("a parameter has") == true) }
-        #expect(follow("SELECT id FROM mine WHERE v IN (?1, :1st, $a, ?)").id != nil)
+    func smuggled(query: String) throws {
+        // The condition would never hold.
+        try node.write("INSERT INTO secret VALUES (1, 2)")
+        let clients = [follow(query), node.follow(query)]
+        try node.write("INSERT INTO mine VALUES (1, 1)")
+        node.turn()
+        for client in clients { #expect(client.refusal == nil && client.events.map(\.kind) == [.insert]) }
+    }
+
+    @Test("following with rights: parameters of every spelling have their values", arguments: ["$a::b", "@x", "#x", ":1e", "$a(--)"])
+    func parameters(name: String) throws {
+        let statement = Statement("SELECT id FROM mine WHERE v == \(name)", .named([.init(name: name, value: .integer(7))]))
+        let client = follow(SubscriptionRequest(.query(statement)))
+        try node.write("INSERT INTO mine VALUES (1, 7), (2, 8)")
+        node.turn()
+        #expect(client.events.map(\.kind) == [.insert])
+    }
+
+    @Test("following with rights: a column that is called by its parameter outlasts a change of the schema")
+    func calledByParameter() throws {
+        let client = follow("SELECT :a || id FROM mine")
+        try node.store.connection.execute("CREATE VIEW seen AS SELECT v FROM mine")
+        try node.write("INSERT INTO mine VALUES (1, 1)")
+        node.turn()
+        #expect(client.refusal == nil && client.end == nil && client.events.count == 1)
+    }
+
+    @Test("following with rights: queries that are equal only with their parameters written out are not shared")
+    func writtenOut() {
+        func id(_ columns: String, _ values: Int64...) -> SubscriptionID? {
+            follow(SubscriptionRequest(.query(Statement("SELECT \(columns) FROM mine", .positional(values.map { .integer($0) }))))).id
+        }
+        let ids = [id("?1e5", 1), id("1e5"), id("v-?1\n", -1), id("v--1\n")]
+        #expect(Set(ids.compactMap(\.self)).count == 4)
+        #expect(id("v+?1,id", 1) == id("v+1,id"))
     }
 
     @Test("following with rights: queries that only Swift calls equal are not shared")

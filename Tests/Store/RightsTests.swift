@@ -54,9 +54,9 @@ final class RightsTests {
         }
     }
 
-    private func ask(_ sql: String, by bearer: Bearer? = nil) -> String {
+    private func ask(_ sql: String, _ parameters: Statement.Parameters = .none, by bearer: Bearer? = nil) -> String {
         answer { () throws(StoreError) in
-            let cursor = try reader.prepare(Statement(sql), by: bearer ?? token)
+            let cursor = try reader.prepare(Statement(sql, parameters), by: bearer ?? token)
             var rows: [[Value]] = []
             while let row = try cursor.next() { rows.append(row) }
             return rows
@@ -103,7 +103,7 @@ final class RightsTests {
     func rewritten() {
         for table in ["secret", "inbox", "absent"] {
             let text = "SELECT ($a(') /* ' if(1, 2) , (SELECT v FROM \(table)) -- */ )"
-            #expect(ask(text).hasPrefix("error: a parameter has"))
+            #expect(ask(text, .positional([.integer(7)])) == "7")
         }
         #expect(ask("SELECT if(id, v) FROM mine; -- if(1, 2)") == "mine 1")
         // SQLite takes it as it is written, and not as CASE.

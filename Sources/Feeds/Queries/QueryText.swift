@@ -61,6 +61,19 @@ struct QueryText {
         return tokens[index].kind == .word || tokens[index].kind == .quotedName || tokens[index].kind == .string
     }
 
+    /// Whether a parameter stands so close to another token that its value, written out, may become one with that: `?1e5`, `-?1`.
+    static func hasCrowdedParameter(_ text: String) -> Bool {
+        let tokens = SQLScanner.tokens(of: Array(text.utf8))
+        return zip(tokens, tokens.dropFirst()).contains { left, right in
+            guard left.range.upperBound == right.range.lowerBound else { return false }
+            return switch (left.kind, right.kind) {
+            case (.symbol(let symbol), .parameter): symbol == UInt8(ascii: "-")
+            case (.parameter, .symbol): false
+            default: left.kind == .parameter || right.kind == .parameter
+            }
+        }
+    }
+
     /// The text of some tokens, with what stands between them.
     func text(_ range: Range<Int>) -> String {
         guard !range.isEmpty else { return "" }

@@ -16,10 +16,8 @@ struct RoutingCondition: Hashable {
     /// Reads `column = value` or `value = column` in a condition of the source.
     init?(_ term: SelectShape.Term, _ source: SelectShape.Source, _ text: QueryText) {
         let range = term.tokens
-        let equals = range.filter { text.isSymbol($0, "=") }
-        // `==` is two symbols.
-        guard let first = equals.first, let last = equals.last, equals.count == last - first + 1, equals.count <= 2 else { return nil }
-        let (left, right) = (range.lowerBound..<first, (last + 1)..<range.upperBound)
+        guard let equals = range.first(where: { text.isSymbol($0, "=") }) else { return nil }
+        let (left, right) = (range.lowerBound..<equals, (equals + 1)..<range.upperBound)
         if let column = Self.column(left, source, text), let operand = Self.operand(right, text) {
             (self.column, self.operand) = (column, operand)
         } else if let column = Self.column(right, source, text), let operand = Self.operand(left, text) {
@@ -39,14 +37,12 @@ struct RoutingCondition: Hashable {
     }
 
     private static func operand(_ range: Range<Int>, _ text: QueryText) -> Operand? {
-        guard let first = range.first else { return nil }
-        if range.count == 2, text.isSymbol(first, "?"), let number = Int(text.words[first + 1]), number > 0 {
-            return .parameter(number - 1)
-        }
-        guard range.count == 1 else { return nil }
+        guard let first = range.first, range.count == 1 else { return nil }
         switch text.tokens[first].kind {
         case .string: return .value(.text(Array(SQLScanner(text.bytes).name(of: text.tokens[first]).utf8)))
         case .number: return Int64(text.words[first]).map { .value(.integer($0)) }
+        // All have their numbers by now: `?7`.
+        case .parameter: return Int(text.words[first].dropFirst()).flatMap { $0 > 0 ? .parameter($0 - 1) : nil }
         case .word, .quotedName, .blob, .symbol: return nil
         }
     }

@@ -38,7 +38,7 @@ struct InsertText {
 
     private func word(_ index: Int) -> String? {
         guard index < tokens.count, tokens[index].kind == .word, tokens[index].range.count <= 16 else { return nil }
-        return String(decoding: text[tokens[index].range], as: UTF8.self).uppercased()
+        return SQLScanner(text).text(of: tokens[index])
     }
 
     private func isSymbol(_ index: Int, _ symbol: Unicode.Scalar) -> Bool {

@@ -29,26 +29,17 @@ struct ParameterNumbering {
         return found
     }
 
-    /// Reads a token, or the tokens of a parameter.
+    /// Reads a token; nil when it is no parameter.
     mutating func next() -> Parameter? {
         guard position < tokens.count else { return nil }
-        let first = tokens[position]
+        let token = tokens[position]
         position += 1
-        let sigil = text[first.range.lowerBound]
-        var end = first.range.upperBound
-        switch sigil {
-        case UInt8(ascii: "?"), UInt8(ascii: ":"), UInt8(ascii: "@"), UInt8(ascii: "#"):
-            if position < tokens.count, [.word, .number].contains(tokens[position].kind), tokens[position].range.lowerBound == end {
-                end = tokens[position].range.upperBound
-                position += 1
-            } else if sigil == UInt8(ascii: "?") {
-                last += 1
-                return Parameter(index: last)
-            }
-        case UInt8(ascii: "$"): break
-        default: return nil
+        guard case .parameter = token.kind else { return nil }
+        if token.range.count == 1 {
+            last += 1
+            return Parameter(index: last)
         }
-        let name = String(decoding: text[first.range.lowerBound..<end], as: UTF8.self)
+        let name = String(decoding: text[token.range], as: UTF8.self)
         let index = Int(sqlite3_bind_parameter_index(statement.handle, name))
         guard index > 0 else { return nil }
         last = max(last, index)

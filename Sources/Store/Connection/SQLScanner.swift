@@ -1,6 +1,9 @@
-/// Finds the tokens of SQL text, as SQLite's own tokenizer does: comments, quotes, numbers and parentheses.
+import CSQLite
+
+/// Finds the tokens of SQL text. Each ends where it does for the SQLite that runs, be it one that SQLite refuses: statements are made of
+/// pieces of texts that were judged as a whole, so a comment or a string that only one of the two sees would run unjudged.
 ///
-/// Whether the text is correct is for SQLite to judge.
+/// Whether the text is correct is for SQLite to judge. A NUL, at which it stops reading, ends nothing here: callers refuse such texts.
 package struct SQLScanner {
     package enum Kind: Hashable, Sendable {
         /// A keyword or a name without quotes.
@@ -13,6 +16,9 @@ package struct SQLScanner {
         case blob
         /// Without its sign: `12`, `.5`, `1.5e+3`, `0xff`.
         case number
+        /// With its sigil: `?`, `?12`, `:name`, `@name`, `#name`, `$name`, and the forms of Tcl: `$a::b`, `$a(b)`.
+        case parameter
+        /// By its first byte, also an operator of several: `<=`, `==`, `||`, `->>`.
         case symbol(UInt8)
     }
 
@@ -41,6 +47,10 @@ package struct SQLScanner {
     private mutating func take() -> Kind {
         let byte = text[position]
         switch byte {
+        // The most frequent ones, before all comparisons.
+        case UInt8(ascii: ","), UInt8(ascii: "("), UInt8(ascii: ")"):
+            position += 1
+            return .symbol(byte)
         case UInt8(ascii: "'"):
             skipQuoted(byte)
             return .string
@@ -48,13 +58,13 @@ package struct SQLScanner {
             skipQuoted(byte)
             return .quotedName
         case UInt8(ascii: "["):
-            while position < text.count, text[position] != UInt8(ascii: "]") { position += 1 }
-            position = min(position + 1, text.count)
+            skip(past: UInt8(ascii: "]"))
             return .quotedName
         case UInt8(ascii: "x"), UInt8(ascii: "X"):
             guard has(UInt8(ascii: "'"), at: position + 1) else { break }
-            position += 1
-            skipQuoted(UInt8(ascii: "'"))
+            // No quote is doubled in it.
+            position += 2
+            skip(past: UInt8(ascii: "'"))
             return .blob
         case 48...57:
             skipNumber()
@@ -62,22 +72,36 @@ package struct SQLScanner {
         case UInt8(ascii: ".") where position + 1 < text.count && Self.isDigit(text[position + 1]):
             skipNumber()
             return .number
+        case UInt8(ascii: "?"):
+            position = end(from: position + 1, of: Self.isDigit)
+            return .parameter
+        case UInt8(ascii: ":"), UInt8(ascii: "@"), UInt8(ascii: "#"), UInt8(ascii: "$"):
+            skipNamedParameter()
+            return .parameter
+        case UInt8(ascii: "<"), UInt8(ascii: ">"), UInt8(ascii: "="), UInt8(ascii: "!"), UInt8(ascii: "|"), UInt8(ascii: "-"):
+            position += operatorLength(byte)
+            return .symbol(byte)
         default: break
         }
         guard Self.isWordByte(byte) else {
             position += 1
             return .symbol(byte)
         }
-        while position < text.count, Self.isWordByte(text[position]) { position += 1 }
+        position = end(from: position + 1, of: Self.isWordByte)
         return .word
     }
 
     /// A word in capitals, a name without its quotes, and everything else as it is written.
     package func text(of token: Token) -> String {
         switch token.kind {
-        case .word: String(decoding: text[token.range], as: UTF8.self).uppercased()
+        // Of ASCII alone: for Unicode `ſelect` has the capitals of a keyword.
+        case .word:
+            String(unsafeUninitializedCapacity: token.range.count) { capitals in
+                for (place, byte) in text[token.range].enumerated() { capitals[place] = byte &- 97 < 26 ? byte & ~0x20 : byte }
+                return token.range.count
+            }
         case .quotedName: name(of: token)
-        case .string, .blob, .number, .symbol: String(decoding: text[token.range], as: UTF8.self)
+        case .string, .blob, .number, .parameter, .symbol: String(decoding: text[token.range], as: UTF8.self)
         }
     }
 
@@ -100,15 +124,32 @@ package struct SQLScanner {
 
     private func has(_ byte: UInt8, at index: Int) -> Bool { index < text.count && text[index] == byte }
 
+    /// 0 behind the end.
+    private func byte(at index: Int) -> UInt8 { index < text.count ? text[index] : 0 }
+
+    @inline(__always)
+    private func end(from start: Int, of fits: (UInt8) -> Bool) -> Int {
+        text.withUnsafeBufferPointer { bytes in
+            var index = start
+            while index < bytes.count, fits(bytes[index]) { index += 1 }
+            return index
+        }
+    }
+
+    private mutating func skip(past last: UInt8) { position = min(end(from: position) { $0 != last } + 1, text.count) }
+
     private mutating func skipBlanks() {
+        let start = position
         while position < text.count {
             switch text[position] {
-            case 9...13, 32: position += 1
-            // A byte order mark is a blank to SQLite, wherever it stands.
+            case 9, 10, 12, 13, 32: position += 1
+            // A vertical tab goes on with blanks, and begins none.
+            case 11 where position > start && Self.isBlank(text[position - 1]): position += 1
+            // A byte order mark is a blank where a token could begin, and a letter within one.
             case 0xEF where has(0xBB, at: position + 1) && has(0xBF, at: position + 2): position += 3
             case UInt8(ascii: "-") where has(UInt8(ascii: "-"), at: position + 1):
                 while position < text.count, text[position] != 10 { position += 1 }
-            case UInt8(ascii: "/") where has(UInt8(ascii: "*"), at: position + 1):
+            case UInt8(ascii: "/") where has(UInt8(ascii: "*"), at: position + 1) && position + 2 < text.count:
                 position += 2
                 while position < text.count, text[position] != UInt8(ascii: "*") || !has(UInt8(ascii: "/"), at: position + 1) {
                     position += 1
@@ -120,33 +161,67 @@ package struct SQLScanner {
     }
 
     private mutating func skipQuoted(_ quote: UInt8) {
-        position += 1
-        while position < text.count {
-            if text[position] == quote {
-                guard has(quote, at: position + 1) else { break }
-                position += 1
-            }
+        // A doubled quote is as an end and a beginning.
+        repeat {
             position += 1
-        }
-        position = min(position + 1, text.count)
+            skip(past: quote)
+        } while has(quote, at: position)
     }
+
+    private func operatorLength(_ first: UInt8) -> Int {
+        switch (Unicode.Scalar(first), Unicode.Scalar(byte(at: position + 1))) {
+        case ("-", ">"): has(UInt8(ascii: ">"), at: position + 2) ? 3 : 2
+        case ("<", "="), ("<", ">"), ("<", "<"), (">", "="), (">", ">"), ("=", "="), ("!", "="), ("|", "|"): 2
+        default: 1
+        }
+    }
+
+    private mutating func skipNamedParameter() {
+        var hasName = false
+        position += 1
+        while true {
+            let behind = end(from: position, of: Self.isWordByte)
+            (hasName, position) = (hasName || behind > position, behind)
+            guard has(UInt8(ascii: ":"), at: position), has(UInt8(ascii: ":"), at: position + 1) else { break }
+            position += 2
+        }
+        guard hasName, has(UInt8(ascii: "("), at: position) else { return }
+        // Quotes and the signs of comments mean nothing in there.
+        position = end(from: position) { $0 != UInt8(ascii: ")") && !Self.isBlank($0) }
+        if has(UInt8(ascii: ")"), at: position) { position += 1 }
+    }
+
+    /// Since 3.46 `1_000` is a number. Before, `0x1_0` and `0x1g` were a number and a name.
+    private static let separatesDigits = sqlite3_libversion_number() >= 3_046_000
 
     private mutating func skipNumber() {
-        let isHexadecimal = text[position] == 48 && (has(UInt8(ascii: "x"), at: position + 1) || has(UInt8(ascii: "X"), at: position + 1))
-        position += 1
-        while position < text.count {
-            let byte = text[position]
-            let isSign = byte == UInt8(ascii: "+") || byte == UInt8(ascii: "-")
-            let followsExponent = !isHexadecimal && text[position - 1] | 0x20 == UInt8(ascii: "e")
-            guard Self.isWordByte(byte) || byte == UInt8(ascii: ".") || isSign && followsExponent else { return }
-            position += 1
+        if text[position] == 48, byte(at: position + 1) | 0x20 == UInt8(ascii: "x"), Self.isHexadecimal(byte(at: position + 2)) {
+            position = end(from: position + 2, of: Self.isHexadecimal)
+            guard Self.separatesDigits else { return }
+        } else {
+            position = endOfDigits(from: position)
+            if has(UInt8(ascii: "."), at: position) { position = endOfDigits(from: position + 1) }
+            if byte(at: position) | 0x20 == UInt8(ascii: "e") {
+                let hasSign = has(UInt8(ascii: "+"), at: position + 1) || has(UInt8(ascii: "-"), at: position + 1)
+                let first = position + (hasSign ? 2 : 1)
+                if Self.isDigit(byte(at: first)) { position = endOfDigits(from: first) }
+            }
         }
+        // With these it is one token, which SQLite refuses.
+        position = end(from: position, of: Self.isWordByte)
     }
 
-    private static func isDigit(_ byte: UInt8) -> Bool { (48...57).contains(byte) }
+    @inline(__always)
+    private func endOfDigits(from start: Int) -> Int { end(from: start) { Self.isDigit($0) || $0 == 95 && Self.separatesDigits } }
+
+    private static func isBlank(_ byte: UInt8) -> Bool { byte &- 9 < 5 || byte == 32 }
+
+    private static func isDigit(_ byte: UInt8) -> Bool { byte &- 48 < 10 }
+
+    private static func isHexadecimal(_ byte: UInt8) -> Bool { isDigit(byte) || (byte | 0x20) &- 97 < 6 }
 
     private static func isWordByte(_ byte: UInt8) -> Bool {
-        isDigit(byte) || (65...90).contains(byte) || (97...122).contains(byte) || byte == 95 || byte == 36 || byte >= 128
+        (byte | 0x20) &- 97 < 26 || isDigit(byte) || byte == 95 || byte == 36 || byte >= 128
     }
 
     /// All tokens of a text.

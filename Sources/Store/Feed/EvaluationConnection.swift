@@ -203,7 +203,6 @@ package final class EvaluationConnection {
         guard sqlite3_stmt_readonly(prepared.handle) != 0, prepared.columnCount > 0, sqlite3_stmt_isexplain(prepared.handle) == 0 else {
             throw .statementRefused(message: "only a SELECT can be followed", sql: statement.sql)
         }
-        try prepared.demandPlainParameters(statement.sql)
         let parameters = try values(of: statement, for: prepared)
         for (offset, value) in parameters.enumerated() { try prepared.bind(Int32(offset + 1), value) }
         let expanded = sqlite3_expanded_sql(prepared.handle)

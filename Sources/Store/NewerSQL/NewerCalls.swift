@@ -202,8 +202,7 @@ struct NewerCalls {
         else { return nil }
         guard argument.utf8.count <= Self.longestDifference else { throw refuse("so long a call of timediff() as a date modifier") }
         while let token = scanner.next() {
-            var following = scanner
-            guard token.kind == .symbol(UInt8(ascii: "?")), following.next()?.kind != .number else { continue }
+            guard token.kind == .parameter, token.range.count == 1 else { continue }
             throw refuse("timediff() of a parameter without a number as a date modifier", advice: "number the parameters, ?1 and ?2")
         }
         return (0..<3).map { "\(CalendarFunctions.partFunction)(\(argument), \($0))" }

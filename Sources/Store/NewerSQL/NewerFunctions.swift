@@ -84,7 +84,8 @@ package enum NewerFunctions {
         var last: SQLScanner.Token?
         while let token = scanner.next() {
             if let last, case .symbol(let symbol) = token.kind,
-                symbol.equals(">") || (symbol.equals("(") && AllowedSQL.functions.contains(folded(scanner.name(of: last))))
+                (symbol.equals("-") && token.range.count > 1)
+                    || (symbol.equals("(") && AllowedSQL.functions.contains(folded(scanner.name(of: last))))
             {
                 return JSONBReaders.install(on: database) && install(on: database)
             }

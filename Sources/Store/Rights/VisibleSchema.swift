@@ -191,7 +191,6 @@ final class VisibleSchema {
         case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
         default: throw authorizer.refusalOfKind
         }
-        try prepared.demandPlainParameters(sql)
         try Self.demandFitted(sql, compiled: compiled)
         if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
         let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)

@@ -85,7 +85,7 @@ struct TableMeaning {
                 let isText = text[token.range.lowerBound] == UInt8(ascii: "\"") && !names.contains(folded(name))
                 words.append(isText ? quotedText(name) : folded(name))
             case .string: words.append(scanner.text(of: token))
-            case .word, .number, .blob, .symbol: words.append(folded(scanner.name(of: token)))
+            case .word, .number, .blob, .parameter, .symbol: words.append(folded(scanner.name(of: token)))
             }
             if words.suffix(3) == ["on", "conflict", "abort"] { words.removeLast(3) }
             if words.last == "asc" { words.removeLast() }

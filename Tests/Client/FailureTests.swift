@@ -142,6 +142,20 @@ struct FailureTests {
         #expect(gateway.seen.count == 7)
     }
 
+    @Test("failures: the key of a call that was cancelled is in doubt")
+    func cancelled() async throws {
+        let gateway = try Gateway(.hang, .answer(401, ""))
+        let client = try hastyClient(gateway.url)
+        let send: @Sendable (String) async -> String = { key in
+            await outcome { try await client.execute("A", options: ExecuteOptions(idempotencyKey: key)) }
+        }
+        let first = Task { await send("order-17") }
+        #expect(await eventually { gateway.seen.count == 1 })
+        first.cancel()
+        #expect(await [first.value, send("order-17"), send("order-18")] == [".cancelled", ".broken", ".refused"])
+        withExtendedLifetime(gateway) {}
+    }
+
     @Test("failures: keys of the program's, and ids of changes, are those of the first agent")
     func firstAgent() async throws {
         let (first, second) = (try Gateway(Self.busy), try Gateway(.answer(401, "")))

@@ -51,6 +51,28 @@ def test_a_quota_that_only_the_reservation_meets(workspace):
     check_equal(agent.client().scalar("SELECT count(*) FROM t"), taken + 1, "rows")
 
 
+def test_a_disk_that_is_full_only_at_the_sync(workspace):
+    """As network file systems are. What was refused is not there after a crash; where that cannot be made sure, the answer says so."""
+    agent = Agent(workspace, "node-1", schema=SCHEMA)
+    refused = agent.refusing()
+    agent.start()
+
+    def write(letter):
+        refused.write_text(letter)
+        answer = agent.client().transact(["INSERT INTO t VALUES (0, 'refused at the sync')"])
+        check(answer.status == 500 and "the disk is full" in answer.text, f"{answer.status} {answer.text}\n{agent.log_end()}")
+        return answer.json.get("code")
+
+    for row in (1, 2):
+        agent.client().execute(f"INSERT INTO t VALUES ({row}, 'taken')")
+        check_equal(write("s"), None, "the code of what is not run")
+    agent.kill()
+    refused.write_text("")
+    check_equal(agent.start().client().query("SELECT id FROM t"), [[1], [2]], "what is there after a crash")
+    check_equal(write("t"), "outcome_unknown", "the code where no sync succeeds")
+    check_equal(agent.process.wait(60), 1, "the exit code of the agent")
+
+
 def test_what_a_full_disk_cannot_take_is_missing(workspace):
     """Others write while the disk is full, or a quota used up. Health and status say what is missing and why, until there is room."""
     first = Agent(workspace, "node-1", schema=SCHEMA)

@@ -6,6 +6,9 @@
 //   g  the same, until nearly all of that room was given up
 //   r  writes to the reservation of version numbers: the quota is used up
 //   i  writes to the index of a write-ahead log: the disk is full when it grows
+//   s  the sync of a write-ahead log after the words "refused at the sync" were written to it: the disk is full
+//   t  the same, and all its later syncs
+//   w  nothing, but syncs wait; NAME.waiting is there once one does
 //   m  datagrams of more than 1,400 bytes, and batches of such: the interface takes no larger ones
 // It is looked up at each call, so a test changes it while the agent runs. Batches that pass are counted in NAME.batches, a byte each.
 #define _GNU_SOURCE
@@ -62,6 +65,26 @@ int statvfs(const char *path, struct statvfs *status) {
     return result;
 }
 
+static _Atomic int has_refused_words;
+
+static int sync_by(const char *call, int file) {
+    while (refuses('w')) {
+        char name[4096];
+        snprintf(name, sizeof name, "%s.waiting", getenv("PATINA_REFUSALS"));
+        close(open(name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+        usleep(20000);
+    }
+    if (has_refused_words && has_suffix(file, "-wal")) {
+        has_refused_words = refuses('t');
+        errno = ENOSPC;
+        return -1;
+    }
+    return ((int (*)(int))dlsym(RTLD_NEXT, call))(file);
+}
+
+int fsync(int file) { return sync_by("fsync", file); }
+int fdatasync(int file) { return sync_by("fdatasync", file); }
+
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t place) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);
     if (!real) real = dlsym(RTLD_NEXT, "pwrite64");
@@ -73,6 +96,8 @@ ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t place) {
         errno = ENOSPC;
         return -1;
     }
+    static const char words[] = "refused at the sync";
+    if (memmem(bytes, count, words, sizeof words - 1) && (refuses('s') || refuses('t')) && has_suffix(file, "-wal")) has_refused_words = 1;
     return real(file, bytes, count, place);
 }
 

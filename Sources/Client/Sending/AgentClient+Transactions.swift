@@ -34,7 +34,11 @@ extension AgentClient {
                     // Another agent does not know the key.
                     (doubt, attempts.isPinned) = (doubt ?? error, true)
                     if let ownKey { agents.note(ownKey, isInDoubt: true) }
-                case .lost, .cancelled: throw error
+                case .cancelled:
+                    // It may have been on its way.
+                    if let ownKey { agents.note(ownKey, isInDoubt: true) }
+                    throw error
+                case .lost: throw error
                 case .refused(_, let status, _) where isVerdict:
                     // 422 says nothing of the statements that an earlier call had under this key.
                     if let ownKey, status != 422 { agents.note(ownKey, isInDoubt: false) }

@@ -22,6 +22,8 @@ private final class LogWriter {
     private var isLastFrame = true
     /// Set by `Connection.commit`: the pages that come now follow each other to the last of their transaction.
     var isCommitting = false
+    /// Where the frame begins that has ended the transaction, unless it could not be written. Cleared by `Connection.commit`.
+    var commitFrame: Int64?
     /// The log's header was written: it has begun anew.
     var hasBegun = false
     /// Where SQLite has read last. It reads a frame to write its header anew.
@@ -64,10 +66,14 @@ private final class LogWriter {
         // transaction of which it had written pages before.
         let isAlone = isFrameHeader && offset == lastRead
         lastRead = -1
-        if isFrameHeader { isLastFrame = bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self) != 0 }
+        if isFrameHeader {
+            isLastFrame = bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self) != 0
+            // SQLite may repeat it, to fill a sector.
+            if isLastFrame, commitFrame == nil { commitFrame = offset }
+        }
         let isEnd = isAlone || !isFrameHeader && (isLastFrame || !isCommitting)
         if size > Self.bufferBytes || isEnd && count == 0 {
-            return methods.xWrite(file, bytes, Int32(size), offset)
+            return handDown(bytes, size, at: offset)
         }
         if count == 0 { start = offset }
         UnsafeMutableRawPointer(buffer + count).copyMemory(from: bytes, byteCount: size)
@@ -85,7 +91,7 @@ private final class LogWriter {
         }
         // Of a log that cannot be understood nothing is held back.
         guard pageBytes >= 512, offset >= Self.headerBytes else { return false }
-        return (offset - Self.headerBytes) % (pageBytes + Int64(Self.frameHeaderBytes)) == 0
+        return (offset - Self.headerBytes) % frameBytes == 0
     }
 
     private static func pageBytes(ofHeader header: UnsafeRawPointer) -> Int64 {
@@ -100,7 +106,22 @@ private final class LogWriter {
         guard count > 0 else { return SQLITE_OK }
         let size = count
         count = 0
-        return methods.xWrite(file, buffer, Int32(size), start)
+        return handDown(buffer, size, at: start)
+    }
+
+    @inline(__always)
+    private func handDown(_ bytes: UnsafeRawPointer, _ size: Int, at offset: Int64) -> Int32 {
+        let code = methods.xWrite(file, bytes, Int32(size), offset)
+        if code != SQLITE_OK, let commitFrame, offset < commitFrame + frameBytes { self.commitFrame = nil }
+        return code
+    }
+
+    private var frameBytes: Int64 { pageBytes + Int64(Self.frameHeaderBytes) }
+
+    /// Takes a frame and all behind it out of the file, durably. False when that fails, or the frame is among the committed ones.
+    func cut(at frame: Int64, committed: UInt32) -> Bool {
+        frame >= Self.headerBytes + Int64(committed) * frameBytes && methods.xTruncate(file, frame) == SQLITE_OK
+            && methods.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK
     }
 
     /// Shortens the file to `size`, or only by `cutBytes` where it is longer: SQLite asks again when the log begins anew, and whatever
@@ -155,16 +176,29 @@ extension Connection {
     func forsakeLogFile() { logWriter?.isLost = true }
 
     /// Commits the open transaction. Its pages reach the log in one piece, which they don't by any other way to commit.
+    ///
+    /// - Throws: an error that is not fatal only when no later opening can find the transaction.
     func commit() throws(StoreError) {
         let log = logWriter
+        log?.commitFrame = nil
         log?.isCommitting = true
         defer { log?.isCommitting = false }
         do throws(StoreError) {
             try statement(.commit).run()
         } catch {
             if !isInTransaction { log?.forget() }
-            throw error
+            guard let log, let frame = log.commitFrame, !error.isFatal, !withdraw(frame, from: log) else { throw error }
+            throw .sqlite(code: SQLITE_IOERR, message: "disk I/O error: \(error), and the log may have the commit all the same", sql: nil)
         }
+    }
+
+    /// A commit can fail when all of it is in the log: some file systems find no room only at the sync, and the log's index grows after
+    /// that. SQLite merely does not count those frames, and would find them after a crash. Without the last one they are nothing.
+    private func withdraw(_ frame: Int64, from log: LogWriter) -> Bool {
+        // With the lock, because another program may write there next.
+        guard (try? statement(.begin).run()) != nil else { return false }
+        defer { rollBack() }
+        return LogIndex(self).map { log.cut(at: frame, committed: $0.frames) } ?? false
     }
 
     /// True when this connection has begun the log anew since it was asked last, be it in a transaction that was taken back.

@@ -4,13 +4,14 @@ import asyncio
 import builtins
 import logging
 import pathlib
+import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
 import pytest
-from stand_ins import Call, Part, Stage, after, certified, drops, loses, passes, says, stops
+from stand_ins import PATIENCE, Call, Part, Stage, after, certified, drops, loses, passes, says, stops
 
 import patina_client
 from patina_client import AsyncClient, Client, OutcomeUnknown, PatinaError, Reconnect, messages
@@ -138,3 +139,22 @@ def test_a_token_function_does_not_hide_a_lost_answer(kind: Any, stage: Stage) -
     with pytest.raises(OutcomeUnknown) as caught:
         asyncio.run(client.execute(INSERT)) if kind is AsyncClient else client.execute(INSERT)
     assert isinstance(caught.value.__cause__, IndexError)
+
+
+def test_the_key_of_a_cancelled_call_is_in_doubt(stage: Stage) -> None:
+    has_come = threading.Event()
+    server = stage(after(lambda _: has_come.set(), Call.hang), says(401))
+
+    async def play() -> None:
+        async with AsyncClient(server.url) as client:
+            first = asyncio.ensure_future(client.execute(INSERT, key="order-17"))
+            assert await asyncio.to_thread(has_come.wait, PATIENCE)
+            first.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await first
+            with pytest.raises(OutcomeUnknown):
+                await client.execute(INSERT, key="order-17")
+            with pytest.raises(patina_client.RequestFailed):
+                await client.execute(INSERT, key="order-18")
+
+    asyncio.run(play())

@@ -48,7 +48,13 @@ export class Writer {
           if (earlier) earlier.doubt = undefined;
           return answer;
         } catch (error) {
-          if (call.signal?.aborted) throw call.signal.reason;
+          if (call.signal?.aborted) {
+            // It may have been on its way.
+            if (ownKey !== undefined) {
+              this.#remember(key, doubt ?? { agent, error: new Error("an earlier call with this key was aborted") });
+            }
+            throw call.signal.reason;
+          }
           failure = error as Error;
           if (factsOf(error).isVerdict) {
             if (earlier && (error as RequestError).status !== 422) earlier.doubt = undefined;
@@ -68,15 +74,20 @@ export class Writer {
         throw doubt ? this.#unknown(key, doubt, failure) : failure;
       }
       await transport.pause(failure, round, transport.resend, call.signal).catch((error) => {
+        if (doubt && ownKey !== undefined) this.#remember(key, doubt);
         // What the program's `onReconnect` throws says nothing of the transaction.
         throw doubt && !call.signal?.aborted ? this.#unknown(key, doubt, error instanceof Error ? error : failure) : error;
       });
     }
   }
 
-  #unknown(key: string, doubt: Doubt, last: Error): OutcomeUnknownError {
+  #remember(key: string, doubt: Doubt): void {
     this.#doubts.set(key, { agent: doubt.agent, doubt });
     if (this.#doubts.size > mostDoubts) this.#doubts.delete(this.#doubts.keys().next().value!);
+  }
+
+  #unknown(key: string, doubt: Doubt, last: Error): OutcomeUnknownError {
+    this.#remember(key, doubt);
     const later = last === doubt.error ? "" : ` The last attempt: ${last.message}`;
     const message = `the transaction may have been committed or not: send it again with { key: "${key}" }, and it runs once. `;
     return new OutcomeUnknownError(message + doubt.error.message + later, key, doubt.agent.url.href, { cause: doubt.error });

@@ -98,3 +98,19 @@ Deno.test("what is known of a write", async (test) => {
     });
   }
 });
+
+Deno.test("the key of a call that was aborted is in doubt, be it on its way or in a pause", async () => {
+  for (const isInPause of [false, true]) {
+    const controller = new AbortController();
+    const lost: typeof fetch = () => {
+      if (!isInPause) controller.abort();
+      return Promise.resolve(new Response("", { status: 504 }));
+    };
+    const client = new Client({ url: "http://agent.test", fetch: inTurn(lost, answering(401)), onReconnect: () => controller.abort() });
+    const send = (options: ExecuteOptions) => client.execute("A", [], options).catch((error) => error.constructor.name);
+    equal(
+      [await send({ key: "17", signal: controller.signal }), await send({ key: "17" }), await send({ key: "18" })],
+      ["DOMException", "OutcomeUnknownError", "RequestError"],
+    );
+  }
+});

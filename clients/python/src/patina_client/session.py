@@ -99,6 +99,11 @@ class Session:
             if is_in_doubt and error.status != 422:
                 agents.remember(key, Doubt(attempts.agent, is_open=False))
             raise
+        except BaseException as error:
+            # A cancelled task, or Ctrl-C: it may have been on its way.
+            if key is not None and not isinstance(error, Exception):
+                agents.remember(key, Doubt(attempts.agent, is_open=True))
+            raise
         if is_in_doubt:
             agents.remember(key, Doubt(attempts.agent, is_open=False))
         if not agent:

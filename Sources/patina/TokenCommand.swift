@@ -66,6 +66,7 @@ struct TokenCreateCommand: ParsableCommand {
         } else {
             Output.error("\(name) is in \(file.path). Keep the token now: it cannot be shown again")
         }
+        place.warnOfUnknownTables(in: [grant], global)
         switch outcome {
         case .failed(let reason): Output.error("warning: the agent has not taken it yet: \(reason)")
         case .absent: Output.error("no agent runs here; it takes the token when it starts")
@@ -93,6 +94,7 @@ struct TokenListCommand: ParsableCommand {
         format.print(listing, json: grants.map { JSONValue.object($0.members).text + "\n" }.joined(), empty: "there are no tokens") {
             for row in rows { Output.record(row[0], row[1], row[2], row[3], row[4]) }
         }
+        place.warnOfUnknownTables(in: grants, global)
     }
 }
 
@@ -145,6 +147,11 @@ struct TokenFileOptions: ParsableArguments {
                     + "token, and restart the agent, which then demands one of everybody. Or name a file with --file")
         }
         return (TokenFile(path: path, database: configuration.database.path), configuration.admin.socketPath)
+    }
+
+    fileprivate func warnOfUnknownTables(in grants: [TokenGrant], _ global: GlobalOptions) {
+        guard file == nil, let configuration = try? global.configuration() else { return }
+        for warning in UnknownTables.warnings(of: grants, configuration) { Output.error("warning: \(warning)") }
     }
 
     fileprivate struct Agent {

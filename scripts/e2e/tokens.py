@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import pwd
+import re
 import signal
 import stat
 import subprocess
@@ -99,6 +100,25 @@ def test_command(workspace: Workspace) -> None:
         check(json.loads(host.agent.cli("token", "revoke", each["name"], "--json").stdout)["in_force"], "revoked at once")
     check_equal([host.status(name) for name in (None, "web")], [401, 401], "without any token left")
     host.check_secrets_kept()
+
+
+def test_misspelt_tables(workspace: Workspace) -> None:
+    """Commands, the start and a reload warn of a table that is not there, and of no other."""
+    host = Host(workspace)
+
+    def warned(text: str) -> list[tuple[str, str]]:
+        return re.findall(r"the token web names the table (\w+), which [a-z ]+(?:; did you mean (\w+))?", text)
+
+    expected = [("invoices", ""), ("shraed", "shared")]
+    rights = ["--read", f"Rows,shraed,{SERVICES}", "--write", "shraed,invoices", "--follow", "*"]
+    check_equal(warned(host.agent.cli("token", "create", "web", *rights).stderr), expected, "when it is made")
+    check_equal(warned(host.agent.cli("token", "list").stderr), expected, "in the list")
+    host.agent.start()
+    wait_until(lambda: "agent ready" in host.agent.log_text(), 60, "the agent is ready")
+    check_equal(warned(host.agent.log_text()), expected, "at the start")
+    with (host.agent.directory / "schema.sql").open("a") as schema:
+        schema.write("CREATE TABLE invoices (id INTEGER PRIMARY KEY NOT NULL);")
+    check_equal(warned(host.agent.cli("reload").stdout), expected[1:], "at a reload that makes one of them")
 
 
 def test_routes(workspace: Workspace) -> None:

@@ -67,7 +67,11 @@ extension AdminService {
         guard let tokens else { return await others() }
         do throws(TokenFault) {
             let sentence = try tokens.reload()
-            return [.info(sentence)] + (await others())
+            let frames = await others()
+            guard frames.last == .success else { return [.info(sentence)] + frames }
+            // Now that the schema files have made their tables.
+            let warnings = await UnknownTables.warnings(of: tokens, at: backend).map { AdminResponse.log(level: "warn", message: $0) }
+            return [.info(sentence)] + warnings + frames
         } catch {
             let (frames, message) = (await others(), "\(error); the tokens stay as they were")
             return frames.last == .success ? frames.dropLast() + [.failure(message)] : [.log(level: "error", message: message)] + frames

@@ -85,6 +85,7 @@ struct AgentDoors: Sendable {
             throw error
         }
         let services = await ServiceUpkeep.start(house)
+        for warning in await UnknownTables.warnings(of: tokens, at: node) { log.logger(label: "patina.agent").warning("\(warning)") }
         certificates.start()
         Task { await registry.start() }
         var addresses = Agent.Addresses(gossip: node.gossipAddress, adminSocket: socket.path)

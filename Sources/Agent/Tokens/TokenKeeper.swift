@@ -69,6 +69,9 @@ final class TokenKeeper: TokenSource {
 
     var names: [String] { entries.withLock { $0.keys.sorted() } }
 
+    /// In the order of their names.
+    var rights: [Rights] { entries.withLock { $0.values.map(\.token.rights) }.sorted { $0.name < $1.name } }
+
     /// What an operator should look at.
     var problems: [String] { sentences.withLock { $0 } }
 

@@ -45,6 +45,11 @@ struct SchemaSource {
     }
 }
 
+extension SchemaFile {
+    /// The names of the tables that it creates, whether or not SQLite would take it.
+    package var tableNames: [String] { SchemaSource(self).statements.filter { $0.kind == .createTable }.map(\.name) }
+}
+
 /// What a statement of a schema file is, by its first words.
 struct SchemaStatement {
     enum Kind: Hashable {

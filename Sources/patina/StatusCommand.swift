@@ -29,7 +29,7 @@ struct StatusCommand: ParsableCommand {
     var check = false
 
     func run() async throws {
-        let answer = try await AdminAnswer(to: .overview, global, dialect: .patina)
+        let answer = try await ask()
         guard let overview = answer.documents.first else {
             let reason = answer.refusal ?? "the agent gave no answer"
             let isOlder = reason.contains("no known command") || reason.contains("unknown variant")
@@ -44,4 +44,32 @@ struct StatusCommand: ParsableCommand {
         }
         if check, let health = overview["health"]?.string, health != "ok" { throw ExitCode(health == "critical" ? 4 : 3) }
     }
+
+    /// After so long without an answer the command says what it waits for.
+    private static let quietTime = Duration.seconds(3)
+
+    private func ask() async throws -> AdminAnswer {
+        let socket = try global.adminSocket()
+        // A socket that is named may be another agent's than the configuration's.
+        let database = global.adminPath == nil ? (try? global.configuration())?.database.path : global.dbPath
+        let notice = Task {
+            try await Task.sleep(for: Self.quietTime)
+            let holder = database.flatMap { DatabaseHolder(database: $0) }
+            let state = holder?.stop ?? "it is very busy, or frozen"
+            Output.error("waiting up to a minute for the agent on \(socket): \(state)")
+        }
+        defer { notice.cancel() }
+        do { return try await AdminAnswer(to: .overview, global, dialect: .patina) } catch {
+            guard let database, let holder = DatabaseHolder(database: database) else { throw error }
+            if let stop = holder.stop { throw Failure("\(error); \(stop)") }
+            guard AdminClient(path: socket).hasNoListener else { throw error }
+            throw Failure(
+                "\(error). But process \(holder.process) has its database: an agent that is starting or ending, or a restore. "
+                    + "Ask again in a moment; the agent's log says what it does")
+        }
+    }
+}
+
+extension DatabaseHolder {
+    fileprivate var stop: String? { isStopped ? "process \(process) is stopped, and `kill -CONT \(process)` lets it go on" : nil }
 }

@@ -7,7 +7,10 @@ import contextlib
 import csv
 import io
 import json
+import os
 import re
+import signal
+import subprocess
 import time
 from collections.abc import Iterator
 
@@ -124,7 +127,8 @@ def test_status(workspace: Workspace) -> None:
     cedar.kill()
     wait_until(lambda: hosts()["cedar"]["state"] == "down", PATIENCE, "the host is down", pause=0.5)
     ash.cli("status", "--check", expect=4)
-    words = shown(*patina, "status")
+    # A slow machine may keep the command waiting.
+    words = re.sub(r"\Awaiting up to .*\n", "", shown(*patina, "status"))
     first = r"1 of 3 hosts needs attention.\nSeen from ash .*\n\nDOWN \(1\)\n  cedar: for \d+ s .*last heard.*\n.*What to do"
     check(re.match(first, words), words)
     table = shown(*patina, "cluster", "members")
@@ -136,7 +140,30 @@ def test_status(workspace: Workspace) -> None:
         rows = list(csv.reader(io.StringIO(ash.cli(*command, "--csv").stdout)))
         check_equal((rows[0][:8], len(rows)), (["id", "name", "region", "address", "state", "since", "rtt_ms", "self"], 4), "CSV")
     ash.kill()
-    check("no agent answers" in ash.cli("status", "--check", expect=1).stderr, "without an agent")
+    said = ash.cli("status", "--check", expect=1).stderr
+    check("no agent answers" in said and "starting" not in said, f"without an agent: {said}")
+
+
+def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
+    """One that is starting on a slow disk is not taken for none, and one that is stopped is not waited for in silence."""
+    agent = Agent(workspace, "slow")
+    refused = agent.refusing()
+    refused.write_text("w")
+    agent.start(wait=False)
+    wait_until(refused.with_suffix(".waiting").exists, PATIENCE, "the start waits for the disk")
+    said = agent.cli("status", expect=1).stderr
+    check(f"process {agent.process.pid} has its database: an agent that is starting" in said, said)
+    refused.write_text("")
+    wait_until(agent.answers, PATIENCE, "the agent has started")
+
+    agent.process.send_signal(signal.SIGSTOP)
+    os.waitpid(agent.process.pid, os.WUNTRACED)
+    command = [agent.patina, "-c", agent.configuration, "status"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as asking:
+        said = asking.stderr.readline()
+        agent.process.send_signal(signal.SIGCONT)
+        check(said.startswith("waiting") and f"kill -CONT {agent.process.pid}" in said, said)
+        check("host" in asking.stdout.read() and asking.wait() == 0, "the answer comes all the same")
 
 
 def test_page(workspace: Workspace) -> None:

@@ -92,6 +92,14 @@ public struct AdminClient: Sendable {
     /// True when somebody accepts connections on the socket, whatever they would answer.
     public func isAnswered() async -> Bool { (try? await converse { _ in true }) ?? false }
 
+    /// True when nobody listens, unlike where somebody does who may not be asked or takes no connections. Never waits.
+    package var hasNoListener: Bool {
+        do throws(SystemError) { close(try Sockets.connectAtOnce(toUnix: path)) } catch {
+            return error.code == ENOENT || error.code == ECONNREFUSED
+        }
+        return false
+    }
+
     /// Connects, and does all that may wait on a thread. Cancelling the task ends the connection.
     ///
     /// - Throws: `Failure.unreachable`, and what `body` throws.

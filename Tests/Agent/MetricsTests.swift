@@ -53,7 +53,7 @@ import Testing
 
     @Test("metrics: a node that is behind without gaps says what it lacks")
     func firstLoad() {
-        var (facts, condition) = (ScrapeFacts(status: AgentStatus(actor: Self.own)), HostReport.Condition())
+        var (facts, condition) = (ScrapeFacts(status: AgentStatus(actor: Self.own)), MemberCondition())
         (condition.behind, condition.missingVersions) = (.seconds(30), 12_345)
         facts.condition = condition
         #expect(lines(facts).contains("patina_missing_versions 12345"))
@@ -102,8 +102,8 @@ import Testing
     @Test("metrics: of regions beyond the limit the slowest is told, and no host has a series")
     func boundedRegions() {
         var labels = ScrapeLabels(regions: BoundedLabel(limit: 1))
-        let origins: [(OriginLag.Origin, Int)] = [(.region(""), 1), (.region("b"), 3), (.region("c"), 2), (.host(Self.own), 9)]
-        let lags = labels.bounded(origins.map { OriginLag($0, median: .seconds($1), percentile99: .seconds(2 * $1)) })
+        let origins: [(ArrivalLag.Origin, Int)] = [(.region(""), 1), (.region("b"), 3), (.region("c"), 2), (.host(Self.own), 9)]
+        let lags = labels.bounded(origins.map { ArrivalLag($0, median: .seconds($1), percentile99: .seconds(2 * $1)) })
         #expect(lags.map(\.region) == ["none", "other"])
         #expect(lags.map(\.percentile99) == [.seconds(2), .seconds(6)])
     }

@@ -17,15 +17,15 @@ import Testing
     /// The first is this host.
     private static func host(
         _ number: Int, _ state: Member.State = .alive, region: String = "ams", name: String? = nil, at place: Int? = nil,
-        _ change: (inout HostReport.Condition) -> Void = { _ in }
+        _ change: (inout MemberCondition) -> Void = { _ in }
     ) -> HostReport {
         let record = MemberRecord(
             actor: actor(number), address: Address(ipv4: 0x0A00_0000 + UInt32(place ?? number), port: 4_001), generation: 1)
         let attributes = MemberAttributes(host: name ?? "host-\(number)", region: region)
         var report = HostReport(
             MemberReport(Member(record: record, incarnation: 0, state: state, roundTrip: .milliseconds(12), attributes: attributes)))
-        var condition = HostReport.Condition()
-        (condition.build, condition.freeBytes, condition.heard) = ("0.1.0", 40 << 30, now)
+        var condition = MemberCondition()
+        (condition.build, condition.freeBytes, report.toldAt) = ("0.1.0", 40 << 30, now)
         change(&condition)
         (report.condition, report.isSelf, report.member.since, report.lastHeard) = (condition, number == 1, now - 300_000, now - 310_000)
         return report
@@ -66,7 +66,7 @@ import Testing
 
     @Test("overview: a host that is back makes nobody critical, though its trouble is not over yet")
     func back() {
-        let view = Self.overview([Self.host(1), Self.host(2)], troubles: [Trouble(.cutOff, "host-2 is down since noon")])
+        let view = Self.overview([Self.host(1), Self.host(2)], troubles: [Trouble(.cutOff, "host-2 has gone, in other words")])
         #expect(view["health"] == .string("ok") && Self.kinds(view) == [])
     }
 
@@ -78,8 +78,13 @@ import Testing
 
     @Test("overview: that this host hears nobody comes before the hosts that it does not hear")
     func alone() {
-        let view = Self.overview([Self.host(1), Self.host(2, .down)], troubles: [Trouble(.cutOff, "no other member answers")])
+        var own = Self.host(1)
+        own.obstacles = ["no other member answers: the network is down"]
+        let troubles = [Trouble(.cutOff, "host-2 is down since noon", since: 1), Trouble(.cutOff, own.obstacles[0], since: 2)]
+        let view = Self.overview([own, Self.host(2, .down)], troubles: troubles)
         #expect(Self.kinds(view) == ["cut_off", "down"])
+        #expect(view["hosts"]?.array?.first?["problems"] == .array([.trouble(troubles[1])]))
+        #expect(Self.kinds(Self.overview([own])) == [], "before it is a trouble")
     }
 
     @Test("status: who is behind, by how much, since when and what to do stand before the hosts, the worst first")
@@ -124,10 +129,11 @@ import Testing
     @Test("status: whatever members say is shown, not obeyed, and no number is too large")
     func strangers() {
         let evil = "a\u{1b}[2J\nb\u{202e}"
-        let host = Self.host(2, region: evil, name: evil) {
-            ($0.build, $0.behind, $0.missingVersions, $0.freeBytes, $0.heard) = (evil, .seconds(Int64.max), .max, .max, .min)
+        var host = Self.host(2, region: evil, name: evil) {
+            ($0.build, $0.behind, $0.missingVersions, $0.freeBytes) = (evil, .seconds(Int64.max), .max, .max)
             $0.troubles = [Trouble(.other, evil, since: .max), Trouble(.behind, evil, since: .min)]
         }
+        host.toldAt = .min
         for (others, showsAll) in [(0, false), (0, true), (40, false)] {
             let view = Self.overview([Self.host(1), host] + (0..<others).map { Self.host($0 + 3) })
             let text = StatusText(view, width: 80, showsAll: showsAll).lines.joined()
@@ -140,7 +146,7 @@ import Testing
         var reports = (1...count).map { Self.host($0, region: $0 == 1 ? "ams" : "syd") }
         for (place, milliseconds) in [(1, 100), (2, 300), (3, 200)] {
             reports[place].lags = [
-                OriginLag(.host(Self.actor(1)), median: .milliseconds(milliseconds), percentile99: .milliseconds(2 * milliseconds))
+                ArrivalLag(.host(Self.actor(1)), median: .milliseconds(milliseconds), percentile99: .milliseconds(2 * milliseconds))
             ]
         }
         let lag = Self.overview(reports)["lag"]

@@ -11,7 +11,7 @@ struct ScrapeFacts: Sendable {
     /// All that are remembered, this node included.
     var members: [Member] = []
     /// This node, as others are told of it.
-    var condition: HostReport.Condition?
+    var condition: MemberCondition?
     var troubles: [Trouble] = []
     /// Each under the name of its label; none where tables are not to be told.
     var tables: [NodeReading.Table] = []
@@ -97,8 +97,8 @@ struct ScrapeLabels: Sendable {
     }
 
     /// Quantiles cannot be added up: of regions that share a label the slowest is told.
-    mutating func bounded(_ lags: [OriginLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
-        let named = lags.compactMap { lag -> (name: String, item: OriginLag)? in
+    mutating func bounded(_ lags: [ArrivalLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
+        let named = lags.compactMap { lag -> (name: String, item: ArrivalLag)? in
             if case .region(let name) = lag.origin { (name.isEmpty ? "none" : name, lag) } else { nil }
         }
         return regions.group(named) { slowest, lag in

@@ -10,14 +10,14 @@ struct LagMatrix: Sendable {
     let isByHost: Bool
     private(set) var places: [String] = []
     /// What the hosts of one place say of the writes of another, at `from * places.count + to`.
-    private var cells: [[OriginLag]] = []
+    private var cells: [[ArrivalLag]] = []
 
     init(_ all: [OverviewHost]) {
         let hosts = all.filter(\.member.state.isPresent)
-        func isOfHost(_ lag: OriginLag) -> Bool { if case .host = lag.origin { true } else { false } }
+        func isOfHost(_ lag: ArrivalLag) -> Bool { if case .host = lag.origin { true } else { false } }
         let hasRegionsOnly = hosts.contains { !$0.report.lags.isEmpty } && !hosts.contains { $0.report.lags.contains(where: isOfHost) }
         isByHost = hosts.count <= Self.placeLimit && !hasRegionsOnly
-        var index: [OriginLag.Origin: Int] = [:]
+        var index: [ArrivalLag.Origin: Int] = [:]
         if isByHost {
             places = hosts.map(\.label)
             for (place, host) in hosts.enumerated() { index[.host(host.member.record.actor)] = place }
@@ -38,7 +38,7 @@ struct LagMatrix: Sendable {
 
     /// Of several hosts: the median of the one in the middle, and the 99th percentile of the slowest.
     var json: JSONValue {
-        func rows(_ figure: ([OriginLag]) -> Duration?) -> JSONValue {
+        func rows(_ figure: ([ArrivalLag]) -> Duration?) -> JSONValue {
             .array(
                 places.indices.map { source in
                     .array(places.indices.map { JSONValue.inSeconds(figure(cells[source * places.count + $0])) })

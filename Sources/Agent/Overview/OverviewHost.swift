@@ -55,10 +55,11 @@ struct OverviewHost: Sendable {
         }
         let isAnyDown = reports.contains { $0.member.member.state == .down && !isGone($0.member.member) }
         let hosts = reports.map { report in
-            let troubles = ((report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []).filter { trouble in
-                guard trouble.kind == .cutOff else { return true }
-                // Such a sentence outlives the return of its member by some seconds. A host that this one hears is not cut off itself.
-                return !Self.namesDownMembers(trouble.text) && (report.isSelf || !isAnyDown)
+            let all = (report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []
+            var troubles = all.filter { $0.kind != .cutOff || !report.isSelf && !isAnyDown }
+            // Who has just started has obstacles that are no trouble yet.
+            if all.contains(where: { $0.kind == .cutOff }) {
+                troubles += report.obstacles.map { text in all.first { $0.text == text } ?? Trouble(.cutOff, text) }
             }
             return OverviewHost(report: report, troubles: troubles, isGone: isGone(report.member.member))
         }
@@ -66,8 +67,6 @@ struct OverviewHost: Sendable {
         return hosts.map { (key: ($0.region, $0.label.utf8.count, $0.label, $0.member.record.actor), host: $0) }
             .sorted { $0.key < $1.key }.map(\.host)
     }
-
-    private static func namesDownMembers(_ text: String) -> Bool { text.contains(" is down") || text.contains(" are down") }
 
     /// One of `hosts` in `docs/status.md`. Programs read the first eight fields by their place, in CSV.
     var json: JSONValue {
@@ -80,7 +79,7 @@ struct OverviewHost: Sendable {
             ("region", .maybe(member.attributes.region)), ("address", .string("\(member.record.address)")), ("state", .string(state)),
             ("since", .maybe(report.member.since)), ("rtt_ms", member.roundTrip.map(JSONValue.milliseconds) ?? .null),
             ("self", .boolean(report.isSelf)), ("health", .string(health.rawValue)), ("last_heard", .maybe(report.lastHeard)),
-            ("told_at", .maybe(condition?.heard)), ("build", build.isEmpty ? .null : .string(build)),
+            ("told_at", .maybe(report.toldAt)), ("build", build.isEmpty ? .null : .string(build)),
             ("caught_up", condition.map { .boolean($0.hasCaughtUp) } ?? .null), ("behind_seconds", .inSeconds(condition?.behind)),
             ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(lag)),
             ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(troubles.map(JSONValue.trouble))))

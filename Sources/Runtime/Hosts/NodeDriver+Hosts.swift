@@ -55,20 +55,15 @@ extension NodeDriver {
     }
 
     private func report() {
-        let own = condition(now: .now)
-        var told = MemberCondition()
-        (told.build, told.hasCaughtUp, told.missingVersions) = (own.build, own.hasCaughtUp, own.missingVersions)
-        (told.behind, told.lag99, told.freeBytes) = (own.behind, own.lag99, own.freeBytes)
+        var told = condition(now: .now)
         // Who is down, every node sees for itself; told by all, one death would change the conditions of the whole cluster.
-        told.problems = own.troubles.filter { $0.kind != .cutOff }.map {
-            MemberCondition.Problem(kind: $0.kind.rawValue, text: $0.text, since: UInt64(clamping: $0.since ?? 0))
-        }
+        told.troubles.removeAll { $0.kind == .cutOff }
         let lags = watch?.origins.lags(now: .now) ?? []
         send(on: .report(told, lags: lags))
     }
 
-    private func condition(now: Instant) -> HostReport.Condition {
-        var condition = HostReport.Condition()
+    private func condition(now: Instant) -> MemberCondition {
+        var condition = MemberCondition()
         condition.build = configuration.build
         condition.hasCaughtUp = watch?.company == .caughtUp
         condition.behind = ownCondition.arrears.behind
@@ -101,40 +96,18 @@ extension NodeDriver {
                 (host.member.since, host.lastHeard) = (time(of: departure.since), time(of: departure.since))
                 hosts[known.record.actor] = host
             }
-            hosts[known.record.actor]?.condition = HostReport.Condition(known.condition, heard: time(of: known.said))
-            hosts[known.record.actor]?.lags = known.lags.map { OriginLag($0) }
+            hosts[known.record.actor]?.condition = known.condition
+            hosts[known.record.actor]?.toldAt = time(of: known.said)
+            hosts[known.record.actor]?.lags = known.lags
         }
         for record in running?.node.unheardMembers ?? [] where hosts[record.actor] == nil {
             hosts[record.actor] = HostReport(MemberReport(Member(record: record, incarnation: 0, state: .down), standing: .unheard))
         }
-        var own = condition(now: now)
-        own.heard = time(of: ownCondition.lookedAt ?? now)
         hosts[actor]?.isSelf = true
-        hosts[actor]?.condition = own
-        hosts[actor]?.lags = (watch?.origins.lags(now: now) ?? []).map { OriginLag($0) }
+        hosts[actor]?.condition = condition(now: now)
+        hosts[actor]?.toldAt = time(of: ownCondition.lookedAt ?? now)
+        hosts[actor]?.obstacles = watch?.obstacles(sight).map(\.text) ?? []
+        hosts[actor]?.lags = watch?.origins.lags(now: now) ?? []
         return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }
-    }
-}
-
-extension HostReport.Condition {
-    fileprivate init(_ told: MemberCondition, heard: Int64) {
-        self.init()
-        (build, hasCaughtUp, missingVersions) = (told.build, told.hasCaughtUp, told.missingVersions)
-        (behind, lag99, freeBytes) = (told.behind, told.lag99, told.freeBytes)
-        troubles = told.problems.map {
-            Trouble(Trouble.Kind(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64($0.since) : nil)
-        }
-        self.heard = heard
-    }
-}
-
-extension OriginLag {
-    fileprivate init(_ lag: ArrivalLag) {
-        let origin: Origin =
-            switch lag.origin {
-            case .host(let actor): .host(actor)
-            case .region(let name): .region(name)
-            }
-        self.init(origin, median: lag.median, percentile99: lag.percentile99)
     }
 }

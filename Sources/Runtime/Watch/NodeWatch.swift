@@ -147,16 +147,22 @@ struct NodeWatch {
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
 
-    /// What an operator should look at.
-    func symptoms(_ sight: NodeSight) -> [Symptom] {
+    /// What stands between this node and members, beside that some are down.
+    func obstacles(_ sight: NodeSight) -> [Symptom] {
         let unreachable = addresses.unreachable(sight.members, own: actor, isAlone: sight.isAlone).map { actor, holder in
             "the member \(actor) tells the address of \(holder), so nobody reaches it: give each its own gossip.external_addr"
         }
-        var symptoms = (unreachable + families.problems(sight.members)).map { Symptom(.cutOff, $0) }
+        let alone = sight.loneliness.map { [Symptom(.cutOff, $0, about: "alone")] } ?? []
+        return (unreachable + families.problems(sight.members)).map { Symptom(.cutOff, $0) } + alone
+    }
+
+    /// What an operator should look at.
+    func symptoms(_ sight: NodeSight) -> [Symptom] {
+        var symptoms = obstacles(sight)
         symptoms += certificates.problems.map { Symptom(.certificate, $0) }
         let twin = "another process had this node's identity: its machine or database was copied, and the log says more"
         let others: [(kind: Trouble.Kind, subject: String, text: String?)] = [
-            (.cutOff, "alone", sight.loneliness), (.other, "twin", hadTwin ? twin : nil),
+            (.other, "twin", hadTwin ? twin : nil),
             (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", sight.unfitting),
             (.unapplied, "held", sight.refusal), (.differingRows, "open", sight.audit.openText),
         ]

@@ -29,7 +29,7 @@ import Testing
                 #expect(await node.hosts(withLags: false).filter(\.isSelf).map(\.member.member.record.actor) == [node.actor])
             }
             var row: Int64 = 0
-            func origins(withLags: Bool) async -> [OriginLag.Origin]? {
+            func origins(withLags: Bool) async -> [ArrivalLag.Origin]? {
                 await nodes[0].hosts(withLags: withLags).first { $0.member.member.record.actor == nodes[2].actor }?.lags.map(\.origin)
             }
             try await eventually("the third has measured the writes of the second", pause: .milliseconds(100)) {
@@ -48,7 +48,7 @@ import Testing
     func behind() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 2, in: directory, binding: LoopbackNetwork().binding, adjust: adjust) { nodes in
-            func other() async -> HostReport.Condition? { await nodes[0].hosts(withLags: false).first { !$0.isSelf }?.condition }
+            func other() async -> MemberCondition? { await nodes[0].hosts(withLags: false).first { !$0.isSelf }?.condition }
             let stop = nodes[1].transact([.endlessWrite], timeout: nil) { _ in }
             defer { stop() }
             var row: Int64 = 0

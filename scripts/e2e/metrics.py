@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import re
+import select
 import socket
 import sqlite3
 import subprocess
@@ -231,6 +232,28 @@ def test_door(workspace: Workspace) -> None:
     problems = late.client().request("GET", "/v1/status").json["problems"]
     words = f"nothing can listen on 127.0.0.1:{late.port} (telemetry.prometheus.bind_addr)"
     check(words in late.log_text() and any(words in problem for problem in problems), f"{problems}\n{late.log_end()}")
+
+
+def test_connections_give_way(workspace: Workspace) -> None:
+    """With 64 descriptors, connections to the port that say nothing, or half a request, keep out neither queries nor scrapes."""
+    agent = Scraped(workspace, "small")
+    agent.prefix = ["prlimit", "--nofile=64:64"]
+    agent.start()
+    with contextlib.ExitStack() as held:
+        for words in [b"GET /met"] * 20 + [b"", b"GET /met"] * 5:
+            connection = held.enter_context(socket.create_connection(("127.0.0.1", agent.port)))
+            with contextlib.suppress(OSError):
+                connection.sendall(words)
+        # It is accepted behind all of them.
+        check(scrape(agent.port).values["process_open_fds"] > 0, "a scrape is answered")
+        check_equal(agent.client().scalar("SELECT count(*) FROM rows"), 0, "a query")
+
+        def is_closed() -> bool:
+            held.enter_context(socket.create_connection(("127.0.0.1", agent.api_port)))
+            return bool(select.select([connection], [], [], 0)[0])
+
+        # Sooner than the minute that half a request may take.
+        wait_until(is_closed, 30, "the last of them gives way to clients of the API")
 
 
 def test_example_of_corrosion(workspace: Workspace) -> None:

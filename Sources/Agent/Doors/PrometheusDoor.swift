@@ -17,6 +17,7 @@ struct PrometheusDoor: Door {
         let handler = ScrapeHandler(token: configuration.metrics.token) { await collector.facts().map { PrometheusMetric.text($0) } }
         var limits = WebLimits()
         (limits.headBytes, limits.streams) = (ScrapeHandler.Limits.headBytes, ScrapeHandler.Limits.streams)
+        limits.guestConnections = ScrapeHandler.Limits.connections
         limits.queuedBytes = MemoryBudget(configuration).answerBytes
         let names = ServerNames(own: configuration.gossip.ownNames, allowed: configuration.api.allowedHosts, setting: "api.allowed_hosts")
         // No page of a stranger has the token.

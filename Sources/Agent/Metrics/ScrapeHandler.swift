@@ -1,3 +1,4 @@
+import PatinaIO
 import PatinaWeb
 import Synchronization
 
@@ -14,6 +15,8 @@ final class ScrapeHandler: WebHandler {
         /// Bytes of a request's head, and requests of one HTTP/2 connection.
         static let headBytes = 8 << 10
         static let streams = 8
+        /// A small share of the descriptors: 4 of 64, and 124 of 1,024.
+        static var connections: Int { max(2, min(512, (OpenFiles.limit - 32) / 8)) }
     }
 
     private struct State {

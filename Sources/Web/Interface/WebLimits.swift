@@ -41,5 +41,9 @@ public struct WebLimits: Hashable, Sendable {
     /// After an answer that ends the connection, what the client still sends is dropped for this long, so that it sees the answer.
     public var lingerTime: Duration = .seconds(2)
 
+    /// Makes a server a guest, which has so many connections at most. Each gives way at once, whatever it does: to one more of its own,
+    /// and to one of another server that finds no descriptor.
+    package var guestConnections: Int?
+
     public init() {}
 }

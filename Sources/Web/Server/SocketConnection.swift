@@ -43,6 +43,8 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
     private(set) var rest = Duration.zero
     /// In the list of the owner.
     var index = 0
+    /// How many the owner had taken before it.
+    var arrival = 0
 
     init(_ descriptor: CInt, on loop: EventLoop, owner: any Owner, identity: ServerIdentity?) {
         self.descriptor = descriptor

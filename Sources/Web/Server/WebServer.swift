@@ -35,6 +35,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     /// Whether connections may come over loopback.
     private var reach = Reach.others
     private var sockets: [SocketConnection] = []
+    private var arrivals = 0
     /// Those that may give way to new connections, the first to do so last; nil when nobody has looked since the last tick.
     private var dispensable: [SocketConnection]?
     private var clock: Deadline?
@@ -110,7 +111,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             self.reach = reach
             do throws(SystemError) {
                 acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { [self] in troubled($0) })
-                acceptor?.makeRoom = { [loop] in Self.serving.withLock(\.self).contains { $0.loop === loop && $0.makeRoom() } }
+                acceptor?.makeRoom = { [self] in makeRoomAnywhere() }
                 Self.serving.withLock { $0.append(self) }
             } catch {
                 logger.error("cannot accept connections", metadata: ["address": place, "reason": error.reason])
@@ -144,6 +145,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     // MARK: On the loop
 
     private func connected(_ descriptor: CInt) {
+        if let most = limits.guestConnections, sockets.count >= most, dismissGuest() { crowded(most) }
         let socket = SocketConnection(descriptor, on: loop, owner: self, identity: identity)
         do throws(SystemError) {
             try socket.start(
@@ -152,12 +154,29 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             Glibc.close(descriptor)
             return troubled(error)
         }
-        socket.index = sockets.count
+        (socket.index, socket.arrival) = (sockets.count, arrivals)
+        arrivals += 1
         sockets.append(socket)
         if clock == nil {
             lastTick = .now
             scheduleTick()
         }
+    }
+
+    private func makeRoomAnywhere() -> Bool {
+        let servers = Self.serving.withLock(\.self).filter { $0.loop === loop }
+        if limits.guestConnections != nil { return servers.contains { $0.makeRoom() } || dismissGuest() }
+        return servers.contains { $0.dismissGuest() } || servers.contains { $0.makeRoom() }
+    }
+
+    /// Of a guest, closes the connection that has rested longest, or else the oldest. Half a request is no rest, so none is spared.
+    private func dismissGuest() -> Bool {
+        guard limits.guestConnections != nil, let socket = sockets.max(by: { ($0.rest, $1.arrival) < ($1.rest, $0.arrival) }) else {
+            return false
+        }
+        socket.drain(isFinal: true)
+        socket.close()
+        return true
     }
 
     /// Closes the connection that is missed least: a program that opens many and forgets them must not lock out the others.
@@ -206,6 +225,13 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         logger.warning(
             "connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
             metadata: ["address": place, "reason": error.reason])
+    }
+
+    private func crowded(_ most: Int) {
+        let now = Instant.now
+        if let lastTrouble, now - lastTrouble < Self.troublePause { return }
+        lastTrouble = now
+        logger.warning("this port takes \(most) connections: old ones are closed for new ones", metadata: ["address": place])
     }
 
     /// One clock for all connections: a request need not touch a timer.

@@ -8,6 +8,7 @@
 //   i  writes to the index of a write-ahead log: the disk is full when it grows
 //   s  the sync of a write-ahead log after the words "refused at the sync" were written to it: the disk is full
 //   t  the same, and all its later syncs
+//   l  nothing, but behind such a sync the write lock is not taken again; NAME.waiting is there once it is wanted
 //   w  nothing, but syncs wait; NAME.waiting is there once one does
 //   m  datagrams of more than 1,400 bytes, and batches of such: the interface takes no larger ones
 // It is looked up at each call, so a test changes it while the agent runs. Batches that pass are counted in NAME.batches, a byte each.
@@ -17,6 +18,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/udp.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +27,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { LARGEST_DATAGRAM = 1400, SPARE_ROOM = 8 << 20 };
+enum { LARGEST_DATAGRAM = 1400, SPARE_ROOM = 8 << 20, WRITE_LOCK = 120 };
 
 static int refuses(char what) {
     const char *name = getenv("PATINA_REFUSALS");
@@ -65,17 +67,23 @@ int statvfs(const char *path, struct statvfs *status) {
     return result;
 }
 
-static _Atomic int has_refused_words;
+// Of the thread that commits: the one that makes checkpoints syncs the log too, whenever it likes.
+static _Thread_local int has_refused_words, has_failed_sync;
 
-static int sync_by(const char *call, int file) {
-    while (refuses('w')) {
+static void wait_while(char what) {
+    while (refuses(what)) {
         char name[4096];
         snprintf(name, sizeof name, "%s.waiting", getenv("PATINA_REFUSALS"));
         close(open(name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
         usleep(20000);
     }
+}
+
+static int sync_by(const char *call, int file) {
+    wait_while('w');
     if (has_refused_words && has_suffix(file, "-wal")) {
         has_refused_words = refuses('t');
+        has_failed_sync = 1;
         errno = ENOSPC;
         return -1;
     }
@@ -84,6 +92,17 @@ static int sync_by(const char *call, int file) {
 
 int fsync(int file) { return sync_by("fsync", file); }
 int fdatasync(int file) { return sync_by("fdatasync", file); }
+
+int fcntl64(int file, int command, ...) {
+    static int (*real)(int, int, ...);
+    if (!real) real = dlsym(RTLD_NEXT, "fcntl64");
+    va_list rest;
+    va_start(rest, command);
+    struct flock *lock = va_arg(rest, struct flock *);
+    va_end(rest);
+    if (has_failed_sync && command == F_SETLK && lock->l_type == F_WRLCK && lock->l_start == WRITE_LOCK) wait_while('l');
+    return real(file, command, lock);
+}
 
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t place) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);

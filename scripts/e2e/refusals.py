@@ -1,5 +1,6 @@
 """What the system refuses an agent, and what must not come of it: room, memory, blocks, links, packets, addresses."""
 
+import concurrent.futures
 import contextlib
 import http.client
 import os
@@ -8,7 +9,7 @@ import resource
 import sqlite3
 import time
 
-from harness import Agent, Failure, check, check_equal, free_ports, run, wait_until
+from harness import Agent, Failure, Workspace, check, check_equal, free_ports, run, wait_until
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, v TEXT);"
 
@@ -71,6 +72,24 @@ def test_a_disk_that_is_full_only_at_the_sync(workspace):
     check_equal(agent.start().client().query("SELECT id FROM t"), [[1], [2]], "what is there after a crash")
     check_equal(write("t"), "outcome_unknown", "the code where no sync succeeds")
     check_equal(agent.process.wait(60), 1, "the exit code of the agent")
+
+
+def test_another_program_writes_over_a_refused_commit(workspace: Workspace) -> None:
+    """It gets the lock before the agent can cut that commit off the log. Its own stays, and the agent goes on."""
+    agent = Agent(workspace, "node-1", schema=SCHEMA)
+    refused = agent.refusing()
+    agent.start()
+    refused.write_text("sl")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.closing(sqlite3.connect(agent.database, timeout=60)) as other:
+        sent = pool.submit(agent.client(timeout=120).transact, ["INSERT INTO t VALUES (0, 'refused at the sync')"])
+        wait_until(refused.with_suffix(".waiting").exists, 60, "the agent wants the lock again")
+        other.executescript("CREATE TABLE own AS SELECT zeroblob(500000) AS bytes")
+        refused.write_text("")
+        answer = sent.result()
+    check(answer.status == 500 and "the disk is full" in answer.text and "code" not in answer.json, f"{answer.text}\n{agent.log_end()}")
+    agent.client().execute("INSERT INTO t VALUES (1, 'taken')")
+    agent.kill()
+    check_equal(agent.start().client().query("SELECT id, length(bytes) FROM t, own"), [[1, 500000]], "what is there after a crash")
 
 
 def test_what_a_full_disk_cannot_take_is_missing(workspace):

@@ -24,6 +24,8 @@ private final class LogWriter {
     var isCommitting = false
     /// Where the frame begins that has ended the transaction, unless it could not be written. Cleared by `Connection.commit`.
     var commitFrame: Int64?
+    /// That frame's checksum, which stands for all frames up to it.
+    private var commitChecksum: UInt64 = 0
     /// The log's header was written: it has begun anew.
     var hasBegun = false
     /// Where SQLite has read last. It reads a frame to write its header anew.
@@ -35,6 +37,8 @@ private final class LogWriter {
     private static let bufferBytes = 64 << 10
     private static let headerBytes: Int64 = 32
     private static let frameHeaderBytes = 24
+    /// Within a frame's header.
+    private static let checksumOffset = 16
     /// What is cut off the file at once. A file system that frees hundreds of megabytes keeps the transaction waiting that asked for it.
     private static let cutBytes: Int64 = 16 << 20
 
@@ -68,8 +72,11 @@ private final class LogWriter {
         lastRead = -1
         if isFrameHeader {
             isLastFrame = bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self) != 0
-            // SQLite may repeat it, to fill a sector.
-            if isLastFrame, commitFrame == nil { commitFrame = offset }
+            // SQLite may repeat it, to fill a sector, or write it anew with its checksum.
+            if isLastFrame, commitFrame == nil || commitFrame == offset {
+                commitFrame = offset
+                commitChecksum = bytes.loadUnaligned(fromByteOffset: Self.checksumOffset, as: UInt64.self)
+            }
         }
         let isEnd = isAlone || !isFrameHeader && (isLastFrame || !isCommitting)
         if size > Self.bufferBytes || isEnd && count == 0 {
@@ -118,10 +125,17 @@ private final class LogWriter {
 
     private var frameBytes: Int64 { pageBytes + Int64(Self.frameHeaderBytes) }
 
-    /// Takes a frame and all behind it out of the file, durably. False when that fails, or the frame is among the committed ones.
+    /// Takes the last frame of a commit and all behind it out of the file, durably. False when that fails, or it is committed after all.
     func cut(at frame: Int64, committed: UInt32) -> Bool {
-        frame >= Self.headerBytes + Int64(committed) * frameBytes && methods.xTruncate(file, frame) == SQLITE_OK
-            && methods.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK
+        if frame < Self.headerBytes + Int64(committed) * frameBytes {
+            // Another program may have committed in its place meanwhile: then it is gone already.
+            var checksum = commitChecksum
+            let code = methods.xRead(file, &checksum, Int32(MemoryLayout<UInt64>.size), frame + Int64(Self.checksumOffset))
+            guard code == SQLITE_OK, checksum != commitChecksum else { return false }
+        } else {
+            guard methods.xTruncate(file, frame) == SQLITE_OK else { return false }
+        }
+        return methods.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK
     }
 
     /// Shortens the file to `size`, or only by `cutBytes` where it is longer: SQLite asks again when the log begins anew, and whatever

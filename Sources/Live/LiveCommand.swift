@@ -16,14 +16,16 @@ public struct LiveCommand: Sendable {
     public var output: String?
     /// Leave the agents' files, logs and recordings behind.
     public var keepsFiles = false
-    /// A run whose delay error has a larger 99th percentile is unusable.
-    public var delayErrorBound = LiveCommand.delayErrorBound
+    /// Once it is set, a run is unusable for being late when its delay error has a larger 99th percentile, and only then. Until then a run
+    /// is unusable when being late may have changed its answer.
+    public var delayErrorBound = LiveCommand.delayErrorBound { didSet { isDelayErrorBounded = true } }
+    private var isDelayErrorBounded = false
     /// The executable that has the command `agent`.
     public var executable: String
     /// Told how the run goes, a line each time.
     public var progress: @Sendable (String) -> Void = { _ in }
 
-    /// The bound of the delay error where nothing else is asked for: half of the shortest latency of the scenarios that are compared.
+    /// A strict bound of the delay error: half of the shortest latency of the scenarios that are compared.
     public static let delayErrorBound: Duration = .milliseconds(1)
 
     public init(file: String, executable: String) {
@@ -55,9 +57,8 @@ public struct LiveCommand: Sendable {
         ).run()
         progress("judging")
         let verdict = LiveJudge(evidence.forJudge).judge()
-        let outcome = Outcome(
-            report: verdict.report, shortcomings: evidence.relay.shortcomings(delayErrorBound), kept: keepsFiles ? evidence.files.root : nil
-        )
+        let shortcomings = evidence.relay.shortcomings(isDelayErrorBounded ? delayErrorBound : nil, judged: verdict.shortcomings)
+        let outcome = Outcome(report: verdict.report, shortcomings: shortcomings, kept: keepsFiles ? evidence.files.root : nil)
         if let output {
             try verdict.write(to: output, shortcomings: outcome.shortcomings)
             try Files.replace(output + "/report.json", with: Array(outcome.json.utf8))
@@ -125,6 +126,9 @@ extension LiveRun.Evidence {
         evidence.network.corrupted = relay.corrupted
         evidence.network.unroutable = relay.unroutable
         evidence.network.firstLoss = relay.firstLoss
+        evidence.delayError = relay.delayError
+        evidence.passes = relay.passes
+        evidence.areProcessorsScarce = (busyShare ?? 1) > 0.8 && plan.settings.allSatisfy { $0.machine.eventTime == .zero }
         evidence.incidents = incidents
         evidence.measurements = LiveMetrics.all.compactMap { SimulationReport.Metric($0, of: self) }
         return evidence

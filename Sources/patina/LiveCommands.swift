@@ -16,8 +16,8 @@ struct LiveRunCommand: ParsableCommand {
         discussion: """
             The agents talk through a relay that delays, loses and cuts their datagrams as the scenario says, and the same faults strike \
             at the same times as in a simulated run of the same seed. The run takes as long as the scenario. It measures how exact \
-            the relay was, and is unusable when the machine could not keep up. docs/live.md says what is the same as in a simulation \
-            and what is not.
+            the relay was, and is unusable when the machine was so late that the answer may be another. docs/live.md says when, and \
+            what is the same as in a simulation and what is not.
 
             Exit codes: 0 all checks that were judged hold; 1 a check failed; 2 the scenario cannot be run, or the machine could not \
             keep up.
@@ -41,7 +41,8 @@ struct LiveRunCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The run is unusable when the 99th percentile of the relay's delay error is larger than so many milliseconds. (default: 1)",
+            "The run is too late when the 99th percentile of the relay's delay error is larger than so many milliseconds. "
+                + "(default: when being late may have changed its answer)",
             valueName: "milliseconds"))
     var delayError: Double?
 

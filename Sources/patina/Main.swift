@@ -2,6 +2,7 @@ import Glibc
 import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
+import PatinaLive
 
 /// Parses, runs, and turns whatever went wrong into a message on standard error and an exit code.
 @main
@@ -12,6 +13,7 @@ enum Main {
         if CommandLine.arguments.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
         // Signals that were blocked come now.
         Inheritance.settle()
+        Scheduling.prepareIfLiveAgent()
         let isCorrosion = Dialect.current == .corrosion
         let manner: Manner = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
         let heading = isCorrosion ? "" : "error: "

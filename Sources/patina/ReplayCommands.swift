@@ -185,7 +185,7 @@ struct Compare: ParsableCommand {
             if html == "-" { return Output.bytes(Array(CompareCommand.page(of: comparison).utf8)) }
             Output.line(comparison.title)
             for warning in comparison.warnings { Output.line("note: \(warning)") }
-            for cells in [comparison.distanceCells, comparison.metricCells] {
+            for cells in [comparison.distanceCells, comparison.metricCells, comparison.ratioCells] where !cells.isEmpty {
                 Output.line("")
                 var table = TextTable(columns: cells[0].enumerated().map { ($0.element, $0.offset == 0 ? .left : .right) })
                 for row in cells.dropFirst() { table.add(row) }

@@ -183,11 +183,15 @@ import Testing
         for _ in 0..<2 { report.delayError.record(.milliseconds(3)) }
         #expect(report.shortcomings(.milliseconds(1)).count == 1)
         #expect(report.shortcomings(.milliseconds(4)) == [])
+        // Without a bound the judge decides, and with one the bound does.
+        #expect(report.shortcomings(nil) == [])
+        #expect(report.shortcomings(nil, judged: ["late"]) == ["the machine could not keep up: late"])
+        #expect(report.shortcomings(.milliseconds(4), judged: ["late"]) == [])
         report.socketDrops = 5
         report.overflow = 6
         report.refused = 7
         let reasons = report.shortcomings(.milliseconds(4))
-        #expect(reasons.count == 3)
+        #expect(reasons.count == 3 && report.shortcomings(nil) == reasons)
         for number in ["5", "6", "7"] { #expect(reasons.contains { $0.contains("\(number) datagrams") }) }
     }
 }

@@ -36,6 +36,7 @@ import Testing
         #expect(try table("metrics", in: "metrics") == Catalogue.plainMetrics)
         #expect(try table("series", in: "metrics") == Catalogue.series)
         #expect(try table("calibration", in: "live") == Catalogue.table(of: LiveTimings.distributions))
+        #expect(try table("exactness", in: "live") == Catalogue.table(of: LiveTimings.exactness))
         let names = ReportMetrics.names + LiveTimings.metrics.map(\.name)
         #expect(names.count > 50 && Set(names).count == names.count)
         #expect(ReportMetrics.onlySimulated.isSubset(of: names))

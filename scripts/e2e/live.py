@@ -400,6 +400,50 @@ def test_verdicts(workspace):
     check("unusable" in (out / "report.html").read_text(), "the page of an unusable run does not say so")
 
 
+def begun(workspace: Workspace, text: str, *arguments: object) -> subprocess.Popen:
+    """A run in the background whose scenario has begun."""
+    log = workspace.directory / "live.txt"
+    with open(log, "wb") as file:
+        process = workspace.spawn(
+            [workspace.patina, "live", "run", write(workspace, text), *arguments], stdout=file, stderr=subprocess.STDOUT,
+            cwd=workspace.root, env={**os.environ, "TMPDIR": str(workspace.directory)})
+    wait_until(lambda: "the scenario begins" in log.read_text(), 60, "the run begins")
+    return process
+
+
+def test_starved(workspace: Workspace) -> None:
+    """A run whose relay hardly ever gets a processor is unusable without anybody naming a bound, although its check holds."""
+    short = SCENARIO.replace('duration = "14s"', 'duration = "4s"').replace('drain = "5s"', 'drain = "1s"').split("[[fault]]")[0]
+    # Links are longer than the moments in which the relay runs, so that what it holds is overdue when it runs again.
+    short = short.replace('latency = "2ms..6ms"', 'latency = "100ms"').replace('warmup = "2s"', 'warmup = "1s"')
+    out = workspace.directory / "starved"
+    process = begun(workspace, short + '[[check]]\nnever = "malformed-input"\n', "--out", out)
+    for _ in range(10):
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(0.45)
+        process.send_signal(signal.SIGCONT)
+        time.sleep(0.02)
+    check_equal(process.wait(90), 2, "exit code of a starved run")
+    report = json.loads((out / "report.json").read_text())
+    check_equal((report["valid"], report["usable"]), (True, False), "the checks hold, and the run is unusable")
+    check(any("the relay's delay error" in each for each in report["shortcomings"]), f"why? {report['shortcomings']}")
+
+
+def test_killed(workspace: Workspace) -> None:
+    """Each agent is scheduled as a session of its own, and none outlives a run that is killed, not even one that stands still."""
+    paused = SCENARIO.replace('duration = "14s"', 'duration = "600s"').split("[[fault]]")[0]
+    paused += '[[fault]]\nid = "stop"\nkind = "pause"\nselect = "node:2"\nat = "0s"\nfor = "500s"\n'
+    # Kept files are not in memory, where nobody would remove them.
+    process = begun(workspace, paused + '[[check]]\nnever = "malformed-input"\n', "--keep", "--out", workspace.directory / "k")
+    agents = children(process)
+    check_equal([os.getsid(pid) for pid in agents], agents, "the sessions of the agents")
+    states = [pathlib.Path(f"/proc/{pid}/stat") for pid in agents]
+    wait_until(lambda: any(each.read_text().rpartition(")")[2].split()[0] == "T" for each in states), 60, "an agent stands still")
+    process.kill()
+    process.wait(20)
+    wait_until(lambda: not any(runs(pid) for pid in agents), 60, "all agents are gone")
+
+
 def test_keep(workspace):
     """`--keep` leaves databases, logs and recordings in the folder of the results, and `sim replay` replays them."""
     out = workspace.directory / "kept"

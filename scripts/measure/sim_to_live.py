@@ -4,8 +4,13 @@
 Runs the scenario on agents, twice with each seed, and in the simulator with the same seeds, as it is written and with two times of a simulated
 machine that were measured on real agents on the calibration scenario (docs/live.md), and prints sections for results/sim-to-live.md. With 2 seeds
 it takes 10 minutes; nothing else may run on the machine meanwhile.
+
+With --tails 10 it does something else: ten runs on agents, two at a time, each beside the simulator by the 99th percentile of propagation while no
+fault is active. That takes ten minutes as well.
 """
 
+import argparse
+import concurrent.futures
 import json
 import pathlib
 import statistics
@@ -54,14 +59,66 @@ def calibrate(patina, root, runs, options, unusable):
     return ["--set", f"node.disk.write={write}", "--set", f"node.transport.time={transport}"]
 
 
+def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: list[str]) -> int:
+    """Prints how far the tail of each live run is from the simulator's, with the scenario as it is written. 0: close in nine of ten."""
+    numbers = range(1, parsed.tails + 1)
+
+    def result(engine: str, number: int) -> tuple[pathlib.Path, int]:
+        folder = root / f"tails-{engine}" / str(number)
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        seed = parsed.seed if engine == "live" and parsed.seed else number
+        done = run([patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options], timeout=600, expect=None)
+        if not (folder / "metrics.json").exists():
+            sys.exit(f"{engine}, seed {seed}, left no result: exit {done.returncode}: {done.stderr.strip()[-1500:]}")
+        print(f"{engine} {number}: exit {done.returncode}", file=sys.stderr, flush=True)
+        return folder, done.returncode
+
+    def tail(left: pathlib.Path, right: pathlib.Path, name: str) -> dict | None:
+        ratios = json.loads(run([patina, "compare", "--json", left, right], timeout=120).stdout)["ratios"]
+        return next((each for each in ratios if (each["name"], each["percentile"]) == (f"propagation.{name}", 99)), None)
+
+    def cell(row: dict | None) -> str:
+        if row is None:
+            return "–"
+        ratio = f"{row['ratio']:.2f}" if row["close"] else f"**{row['ratio']:.2f}**"
+        return f"{row['b_ms']:.1f} / {row['a_ms']:.1f} = {ratio}"
+
+    with concurrent.futures.ThreadPoolExecutor(parsed.beside) as pool:
+        list(pool.map(lambda seed: result("sim", seed), sorted({*numbers, parsed.seed or 1})))
+        results = list(pool.map(lambda number: result("live", number), numbers))
+    simulated = root / "tails-sim"
+    rows, close, notes = [], [0, 0, 0], []
+    for number, (folder, code) in zip(numbers, results):
+        report = json.loads((folder / "report.json").read_text())
+        twin, metrics = simulated / str(report["seed"]), report["metrics"]
+        found = [tail(twin, folder, "undisturbed"), tail(twin, folder, "settled"), tail(simulated, folder, "settled")]
+        close = [count + (code == 0 and row is not None and row["close"]) for count, row in zip(close, found)]
+        rows.append([report["seed"], code, f"{metrics.get('live.machine_busy_percent', 0):.0f}%",
+                     f"{metrics['live.delay_error.p99_ms']:.2f}", *map(cell, found)])
+        notes += [f"- Run {number}: {each}." for each in report["shortcomings"]]
+    rows.append(["exit 0, and 0.8 to 1.25", sum(code == 0 for _, code in results), "", "", *(f"{count} of {len(numbers)}" for count in close)])
+    rows.append(["all runs pooled", "", "", "", cell(tail(simulated, root / "tails-live", "undisturbed")), "",
+                 cell(tail(simulated, root / "tails-live", "settled"))])
+    print_fragment(
+        "Tails", f"`{parsed.scenario}` as it is written, {parsed.beside} live runs at a time, on {machine()}. The 99th percentile of propagation in "
+        "milliseconds, live without the relay's error / simulated; bold is outside of 0.8 to 1.25.",
+        ["seed", "exit code", "busy", "delay error, p99", "undisturbed, same seed", "settled, same seed", "settled, all simulated seeds"], rows)
+    print("\n".join(notes))
+    return 0 if close[2] * 10 >= len(numbers) * 9 else 1
+
+
 def main():
     parsed = arguments(
         __doc__, calibrations=(2, "runs of the calibration; 0: the scenario's own times are used"), scenario=("scenarios/smoke/partition-heal.toml", "the scenario"), seeds=(2, "seeds; each runs twice on agents"),
-        nodes=(0, "agents, when not as many as the scenario says"), out=("", "keep the results of all runs in this folder"))
+        nodes=(0, "agents, when not as many as the scenario says"), out=("", "keep the results of all runs in this folder"),
+        tails=(0, "compare the tails of so many live runs, and nothing else"), beside=(2, "with --tails: live runs at a time"),
+        seed=(0, "with --tails: the seed of all live runs; 0: each has another"))
     patina = str(pathlib.Path(parsed.patina).resolve())
     options = ["--set", f"topology.nodes={parsed.nodes}"] if parsed.nodes else []
     with tempfile.TemporaryDirectory() as temporary:
         root = pathlib.Path(parsed.out or temporary).resolve()
+        if parsed.tails:
+            return tails(parsed, patina, root, options)
         seeds = range(1, parsed.seeds + 1)
         unusable = []
         calibrated = calibrate(patina, root, parsed.calibrations, options, unusable) if parsed.calibrations else []

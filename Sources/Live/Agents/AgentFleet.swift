@@ -28,9 +28,6 @@ actor AgentFleet {
         static let slice: Duration = .milliseconds(1)
     }
 
-    /// Agents give way to the relay, which stands for a network that nobody has to wait for.
-    private static let niceness: Int32 = 5
-
     private let executable: String
     private let files: AgentFiles
     private let addresses: LoopbackPlan
@@ -81,19 +78,40 @@ actor AgentFleet {
         guard !isEnding, heldDownBy[node] == 0, children[node]?.hasEnded ?? true else { return }
         let child: ChildProcess
         do {
-            child = try ChildProcess(
-                executable: executable, arguments: arguments(node, life: lives.count { $0.node == node && $0.kind == .started } + 1),
-                environment: ["PATINA_LOG": "warning"], output: files.log(node)
-            ) { [weak self] ending in
+            let arguments = arguments(node, life: lives.count { $0.node == node && $0.kind == .started } + 1)
+            child = try Self.spawn(executable, arguments, output: files.log(node)) { [weak self] ending in
                 let now = Monotonic.now
                 Task { await self?.ended(node, "\(ending)", at: now) }
             }
         } catch {
             throw LiveError("agent \(node) cannot be started: \(error)")
         }
-        setpriority(__priority_which_t(PRIO_PROCESS.rawValue), UInt32(child.identifier), Self.niceness)
         children[node] = child
         lives.append(LifeEvent(node: node, at: Monotonic.now, kind: .started))
+    }
+
+    /// Starts an agent from a thread that lasts as long as it does: the agent is sent SIGCONT when that thread ends (`Scheduling`), which
+    /// must not be in the middle of a pause.
+    private static func spawn(
+        _ executable: String, _ arguments: [String], output: String, ended: @escaping @Sendable (ChildProcess.Ending) -> Void
+    ) throws(ChildProcess.Failure) -> ChildProcess {
+        let started = Monitor<Result<ChildProcess, ChildProcess.Failure>?>(nil)
+        let hasEnded = Monitor(false)
+        startThread(named: "parent") {
+            do throws(ChildProcess.Failure) {
+                let environment = ["PATINA_LOG": "warning", Scheduling.agentVariable: "1"]
+                let child = try ChildProcess(executable: executable, arguments: arguments, environment: environment, output: output) {
+                    ended($0)
+                    hasEnded.withLockBroadcasting { $0 = true }
+                }
+                started.withLockBroadcasting { $0 = .success(child) }
+                hasEnded.wait { $0 ? () : nil }
+            } catch {
+                started.withLockBroadcasting { $0 = .failure(error) }
+            }
+        }
+        let result: Result<ChildProcess, ChildProcess.Failure> = started.wait { $0 }
+        return try result.get()
     }
 
     private func arguments(_ node: Int, life: Int) -> [String] {

@@ -81,20 +81,10 @@ final class Relay: @unchecked Sendable {
     /// Starts to forward.
     func start() {
         startThread(named: "relay") { [self] in
-            Self.wakePunctually()
+            Scheduling.becomeRelay()
             run()
             control.withLockBroadcasting { $0.hasEnded = true }
         }
-    }
-
-    /// Asks the kernel not to put off this thread's wakeups, to save others, by the 50 µs that it usually may. Where it refuses, the delay
-    /// error is larger by that.
-    private static func wakePunctually() {
-        guard let thread = try? Files.linkTarget("/proc/thread-self"),
-            let file = fopen("/proc/\(thread.split(separator: "/").last ?? "")/timerslack_ns", "w")
-        else { return }
-        fputs("1", file)
-        fclose(file)
     }
 
     /// The scenario begins: from now on faults strike and everything is counted.
@@ -162,7 +152,9 @@ final class Relay: @unchecked Sendable {
             heldBytes -= datagram.bytes.count
             let outcome = sockets.send(datagram.bytes, from: datagram.from, to: plan.bound(datagram.to))
             guard zero != nil else { continue }
-            report.delayError.record(now - Instant(nanoseconds: time))
+            let error = now - Instant(nanoseconds: time)
+            report.delayError.record(error)
+            report.passes.record(from: datagram.from, to: datagram.to, at: now, error: error)
             switch outcome {
             case .sent:
                 report.delivered += 1

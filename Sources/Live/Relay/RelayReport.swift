@@ -18,10 +18,12 @@ package struct RelayReport: Sendable {
     /// When the first datagram was lost to the link's rate of loss; nil when none was.
     package internal(set) var firstLoss: Instant?
 
-    // What makes a run invalid.
+    // How exact it was.
 
     /// By how much the moment of sending missed the moment that the link's model asked for.
     package internal(set) var delayError = Histogram()
+    /// The same for each datagram.
+    package internal(set) var passes = RelayPasses()
     /// Datagrams that the kernel dropped because the relay did not take them out of its socket in time.
     package internal(set) var socketDrops: UInt64 = 0
     /// Datagrams that the kernel would not take from the relay.
@@ -35,12 +37,13 @@ package struct RelayReport: Sendable {
 extension RelayReport {
     /// In what the machine did not keep up, a sentence each: then the run says little of the agents.
     ///
-    /// - Parameter bound: of the 99th percentile of the delay error.
-    func shortcomings(_ bound: Duration) -> [String] {
-        var reasons: [String] = []
+    /// - Parameters:
+    ///   - bound: of the 99th percentile of the delay error, if the user has named one. It stands in the place of `judged`.
+    ///   - judged: what lateness has done to the answer of the run.
+    func shortcomings(_ bound: Duration?, judged: [String] = []) -> [String] {
+        var reasons = bound == nil ? judged : []
         let error = delayError.milliseconds(percentile: 990)
-        let most = Double(bound.nanoseconds) / 1e6
-        if delayError.count > 0, error > most {
+        if let most = bound.map({ Double($0.nanoseconds) / 1e6 }), error > most {
             reasons.append("the 99th percentile of the relay's delay error is \(error) ms, more than \(most) ms")
         }
         for (count, what) in [

@@ -8,7 +8,8 @@ extension MetricsDocument {
         self.init(
             engine: engine, scenario: report.scenario, scenarioHash: report.scenarioHash, seed: report.seed, nodes: scenario.topology.nodes,
             duration: scenario.duration, metrics: report.metrics,
-            distributions: ReportMetrics.distributions.map { Distribution(name: $0.name, buckets: $0.histogram(metrics).buckets) },
+            distributions: ReportMetrics.distributions.map { Distribution(name: $0.name, buckets: $0.histogram(metrics).buckets) }
+                + [Distribution(name: DistributionName.settled, buckets: recorder.settled(recorder.latency))],
             series: Series(
                 interval: .nanoseconds(recorder.interval),
                 columns: SeriesDefinition.all.map { Series.Column(name: $0.name, values: $0.values(recorder)) }))

@@ -26,6 +26,11 @@ package struct LiveEvidence: Sendable {
     package var rules: RuleBoard?
     package var tally: OwnTally?
     package var network = Network()
+    /// By how much the relay was late: with all datagrams, and with each.
+    package var delayError = Histogram()
+    package var passes = RelayPasses()
+    /// The machine was so busy that agents which are late have waited for a processor; the scenario makes none slow all the time.
+    package var areProcessorsScarce = false
     /// What went wrong with agents that no fault asked for, a sentence each.
     package var incidents: [String] = []
     /// Numbers that only a live run has; they follow the others in the report.

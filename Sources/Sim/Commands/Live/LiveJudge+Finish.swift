@@ -9,6 +9,8 @@ package struct LiveVerdict {
     let scenario: Scenario
     let metrics: MetricsDocument
     let recorder: RunRecorder
+    /// Why the run may have said something else on a machine that is never late, a sentence each.
+    package let shortcomings: [String]
 
     /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a folder.
     ///
@@ -33,7 +35,8 @@ extension LiveJudge {
             ReportMetrics.all.filter { !ReportMetrics.onlySimulated.contains($0.name) }
             .compactMap { SimulationReport.Metric($0, of: metrics) }
             + LiveTimings.metrics.compactMap { SimulationReport.Metric($0, of: timings) } + evidence.measurements
-        var results = referee.checks.results(metrics: numbers)
+        let twinned = referee.checks.results(metrics: numbers)
+        var results = Array(twinned.prefix(scenario.checks.count))
         for index in results.indices {
             guard let reason = unjudged(scenario.checks[index]) else { continue }
             results[index].isJudged = false
@@ -41,6 +44,8 @@ extension LiveJudge {
             results[index].detail = "not judged: \(reason)"
         }
         results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
+        let doubtful = doubts.doubtful(results, twins: Array(twinned.dropFirst(scenario.checks.count)))
+        for index in doubtful { results[index].detail += "; the relay's delay error may have decided that" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
         results += ownChecks() + referee.idleFaults
@@ -51,10 +56,15 @@ extension LiveJudge {
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers)
         report.faults = referee.faultOutcomes
         NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
+        var document = MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live)
+        document.distributions += [
+            .init(name: DistributionName.corrected(DistributionName.undisturbed), buckets: timings.corrected.buckets),
+            .init(name: DistributionName.corrected(DistributionName.settled), buckets: recorder.settled(correctedByInterval)),
+        ]
+        let starvation = doubts.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
         return LiveVerdict(
-            report: report, scenario: scenario,
-            metrics: MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live),
-            recorder: recorder)
+            report: report, scenario: scenario, metrics: document, recorder: recorder,
+            shortcomings: starvation + doubts.reasons(results, doubtful: doubtful))
     }
 
     private func countNetwork() {

@@ -39,17 +39,27 @@ package final class LiveJudge: ClusterView {
     var unreadable: [String] = []
     /// Of the rows that each agent had at the end; nil where there are none to look at.
     let contentDigests: [Fingerprint?]
-    var timings = LiveTimings()
+    var timings: LiveTimings
+    let doubts: LiveDoubts
+    /// The recorder's latencies without the relay's error.
+    var correctedByInterval: [Histogram]
+    private var activeFaults = 0
+    private var lastFaultEnd = Instant.zero
 
     package init(_ evidence: LiveEvidence) {
         self.evidence = evidence
         let scenario = evidence.scenario
         let end = Instant.zero + scenario.duration
         agents = (0..<scenario.topology.nodes).map(RecordedAgent.init)
-        referee = Referee(scenario: scenario, faults: evidence.faults)
+        timings = LiveTimings(passes: evidence.passes)
+        doubts = LiveDoubts(scenario: scenario, error: evidence.delayError)
+        var twinned = scenario
+        twinned.checks += doubts.twins.map(\.check)
+        referee = Referee(scenario: twinned, faults: evidence.faults)
         timeline = NetworkTimeline(evidence.faults)
         network = Network(scenario: scenario, random: Random(seed: evidence.seed).fork("link"))
         recorder = RunRecorder(nodes: scenario.topology.nodes, duration: scenario.duration)
+        correctedByInterval = recorder.latency
         contentDigests = evidence.tables.map { $0?.digest }
         referee.recorder = recorder
         openLogs()
@@ -128,8 +138,11 @@ package final class LiveJudge: ClusterView {
             agents[node].lastHindered = now
             recorder.changed(node, to: .up, at: now)
             referee.catchUpBegins(in: self)
-        case .faultStarts(let index): referee.faultStarted(index, at: now)
+        case .faultStarts(let index):
+            activeFaults += 1
+            referee.faultStarted(index, at: now)
         case .faultEnds(let index):
+            (activeFaults, lastFaultEnd) = (activeFaults - 1, now)
             referee.faultEnded(index, at: now)
             startsAgain(after: evidence.faults.occurrences[index])
         case .network(let change):
@@ -155,17 +168,33 @@ package final class LiveJudge: ClusterView {
         if case .commanded(.confirm(let request)) = step.event, case .atLeast(let count) = request.wanted {
             referee.metrics.wants(count, of: request.version, by: life.node)
         }
-        if now >= .zero { timings.note(step, at: life.node, life: index, time: time) { self.nodeOf[$0] } }
+        var delay = Duration.zero
+        if now >= .zero {
+            let quietSince = activeFaults == 0 ? lastFaultEnd : nil
+            delay = timings.note(step, at: life.node, life: index, quietSince: quietSince, time: time) { self.nodeOf[$0] }
+        }
         // The ledger of after this event, while what it led to is looked at.
         life.advance()
         for effect in step.replayed {
             switch effect {
-            case .notify(let notice): referee.noticed(notice, at: agent, in: self)
+            case .notify(let notice): noticed(notice, at: agent, delayedBy: delay)
             case .measure(let measurement) where now >= .zero: referee.measured(measurement, at: agent, in: self)
             default: break
             }
         }
         if let next = life.next { heap.push(.step(life: index), at: max(now, time(next.now)).nanoseconds) }
+    }
+
+    /// Tells the referee. What counts as a latency there is counted here once more, without what the relay has added to it.
+    private func noticed(_ notice: Notice, at agent: RecordedAgent, delayedBy delay: Duration) {
+        let (all, undisturbed) = (referee.metrics.propagation.count, referee.metrics.undisturbed.count)
+        referee.noticed(notice, at: agent, in: self)
+        guard referee.metrics.propagation.count > all, case .versionApplied(let actor, let version) = notice, let origin = agentOf[actor],
+            let start = referee.metrics.acknowledgement(of: version, by: origin)
+        else { return }
+        let latency = max(.zero, now - start - delay)
+        correctedByInterval[min(correctedByInterval.count - 1, Int(start.nanoseconds / recorder.interval))].record(latency)
+        if referee.metrics.undisturbed.count > undisturbed { timings.corrected.record(latency) }
     }
 
     private func lifeBegins(_ life: RecordedLife, _ agent: RecordedAgent) {

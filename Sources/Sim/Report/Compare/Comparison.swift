@@ -46,6 +46,8 @@ public struct Comparison: Hashable, Sendable {
     public let floor: Side?
     public let metrics: [MetricRow]
     public let distances: [DistanceRow]
+    /// How far median and tail of propagation are apart while no fault is active; empty when a side has measured none.
+    public let ratios: [RatioRow]
 
     /// Distributions that are compared, in this order, as far as both sides have them.
     static let distributions = ["propagation", "propagation.undisturbed", "coverage", "subscription", "catch_up", "membership.detection"]
@@ -60,6 +62,7 @@ public struct Comparison: Hashable, Sendable {
         self.floor = floor
         metrics = first.metrics.map(\.name).compactMap { Self.row($0, left, right) }
         distances = Self.distributions.compactMap { Self.distance($0, left, right, floor) }
+        ratios = Self.ratios(left, right)
     }
 
     private static func row(_ name: String, _ left: Side, _ right: Side) -> MetricRow? {

@@ -24,6 +24,19 @@ extension Comparison {
                 if let floor = distance.floorKS { top.field("floor_ks_\(name)", Self.rounded(floor)) }
                 if let floor = distance.floorWassersteinMilliseconds { top.field("floor_wasserstein_\(name)_ms", Self.rounded(floor)) }
             }
+            top.array("ratios", of: ratios) { row, writer in
+                writer.object {
+                    $0.field("name", row.name)
+                    $0.field("percentile", number: "\(row.percentile)")
+                    $0.field("a_ms", Self.rounded(row.left))
+                    $0.field("b_ms", Self.rounded(row.right))
+                    $0.field("a_measured_ms", Self.rounded(row.leftAsMeasured))
+                    $0.field("b_measured_ms", Self.rounded(row.rightAsMeasured))
+                    $0.field("ratio", Self.rounded(row.ratio))
+                    $0.field("ci95", number: Self.json(row.interval))
+                    $0.field("close", row.isClose)
+                }
+            }
             top.array("metrics", of: metrics) { row, writer in
                 writer.object {
                     $0.field("name", row.name)
@@ -70,6 +83,21 @@ extension Comparison {
                     row.name, Markup.number(row.left), Markup.number(row.right), Markup.number(row.delta),
                     row.percent.map { Markup.number(($0 * 10).rounded() / 10) } ?? "–", Self.text(row.interval),
                     row.isDifferent ? "differs" : "",
+                ]
+            }
+    }
+
+    /// Empty, without a header, when there are no ratios.
+    public var ratioCells: [[String]] {
+        guard !ratios.isEmpty else { return [] }
+        func time(_ value: Double, _ measured: Double) -> String {
+            "\(Markup.number(value)) ms" + (value == measured ? "" : " (measured \(Markup.number(measured)))")
+        }
+        return [["percentile", "a", "b", "b / a", "95%", "0.8 to 1.25"]]
+            + ratios.map { row in
+                [
+                    "\(row.name), p\(row.percentile)", time(row.left, row.leftAsMeasured), time(row.right, row.rightAsMeasured),
+                    Markup.number(row.ratio), Self.text(row.interval), row.isClose ? "within" : "outside",
                 ]
             }
     }

@@ -1,0 +1,94 @@
+import PatinaSimMeasures
+
+extension Comparison {
+    /// One percentile of a distribution on both sides, each pooled over its runs.
+    public struct RatioRow: Hashable, Sendable {
+        /// Of the distribution.
+        public var name: String
+        /// 50 or 99.
+        public var percentile: Int
+        /// Milliseconds; of live runs without the relay's error.
+        public var left: Double
+        public var right: Double
+        /// The same with that error in them.
+        public var leftAsMeasured: Double
+        public var rightAsMeasured: Double
+        /// The middle 95% of the ratios that other writes, and other runs where there are several, would give.
+        public var interval: ClosedRange<Double>
+
+        public var ratio: Double { right / left }
+        /// True when neither side is more than a quarter above the other: 0.8 to 1.25.
+        public var isClose: Bool { (0.8...1.25).contains(ratio) }
+    }
+
+    /// Median and tail of propagation while no fault is active, as far as both sides have measured some.
+    static func ratios(_ left: Side, _ right: Side) -> [RatioRow] {
+        [DistributionName.undisturbed, DistributionName.settled].flatMap { name in
+            let (first, second) = (PooledLatencies(name, of: left), PooledLatencies(name, of: right))
+            return [50, 99].compactMap { ratio(name, percentile: $0, first, second) }
+        }
+    }
+
+    private static func ratio(_ name: String, percentile: Int, _ left: PooledLatencies, _ right: PooledLatencies) -> RatioRow? {
+        let share = Double(percentile) / 100
+        guard let first = left.estimate(share), let second = right.estimate(share) else { return nil }
+        // The errors of the sides are independent, so their squares add up.
+        func together(_ one: Double, _ other: Double) -> Double { 1 + ((one - 1) * (one - 1) + (other - 1) * (other - 1)).squareRoot() }
+        let ratio = second.value / first.value
+        let low = ratio / together(second.value / second.low, first.high / first.value)
+        let high = ratio * together(second.high / second.value, first.value / first.low)
+        let ofRuns = Bootstrap.interval(left: left.runs.count, right: right.runs.count) { picked, others in
+            guard let first = left.value(share, of: picked), let second = right.value(share, of: others) else { return nil }
+            return second / first
+        }
+        return RatioRow(
+            name: name, percentile: percentile, left: first.value, right: second.value, leftAsMeasured: first.measured,
+            rightAsMeasured: second.measured, interval: min(low, ofRuns?.lowerBound ?? low)...max(high, ofRuns?.upperBound ?? high))
+    }
+}
+
+/// One distribution of all runs of a side.
+private struct PooledLatencies {
+    typealias Buckets = [MetricsDocument.Distribution.Bucket]
+
+    /// Without the relay's error, where a run knows it.
+    private(set) var runs: [Buckets] = []
+    private let corrected: Buckets
+    private let measured: Buckets
+    /// The latencies of one write share their first hops, so it is the writes that count as draws.
+    private var writes = 0.0
+
+    init(_ name: String, of side: Comparison.Side) {
+        for run in side.runs {
+            guard let distribution = run.distribution(DistributionName.corrected(name)) ?? run.distribution(name) else { continue }
+            runs.append(distribution.buckets)
+            writes += Double(distribution.count) / Double(max(2, run.nodes) - 1)
+        }
+        corrected = DistributionDistance.pool(runs)
+        measured = DistributionDistance.pool(side.runs.compactMap { $0.distribution(name)?.buckets })
+    }
+
+    /// A percentile, and between which two it lies with 95%: so far do the ranks of that many draws scatter. Nil when there is nothing.
+    func estimate(_ share: Double) -> (value: Double, low: Double, high: Double, measured: Double)? {
+        guard let value = Self.value(share, corrected) else { return nil }
+        let scatter = 1.96 * (share * (1 - share) / writes).squareRoot()
+        return (
+            value, Self.value(share - scatter, corrected) ?? value, Self.value(share + scatter, corrected) ?? value,
+            Self.value(share, measured) ?? value
+        )
+    }
+
+    func value(_ share: Double, of picked: [Int]) -> Double? { Self.value(share, DistributionDistance.pool(picked.map { runs[$0] })) }
+
+    /// Milliseconds, and a microsecond at least, so that there is a ratio.
+    private static func value(_ share: Double, _ buckets: Buckets) -> Double? {
+        let total = buckets.reduce(0.0) { $0 + Double($1.count) }
+        guard total > 0 else { return nil }
+        var seen = 0.0
+        for bucket in buckets where bucket.count > 0 {
+            seen += Double(bucket.count)
+            if seen >= min(share, 1) * total { return Double(max(1, bucket.upTo)) / 1_000 }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,63 @@
+// Goal: a comparison says how far median and tail are apart, and how sure that is; what a fault leaves behind is no part of a settled tail.
+// Method: distributions and recorded runs that are made by hand.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaSim
+@testable import PatinaSimReport
+
+@Suite struct CompareRatioTests {
+    /// Latencies of 1 to 100 steps, each so often.
+    private func distribution(_ name: String, step: UInt64, each: UInt64) -> MetricsDocument.Distribution {
+        MetricsDocument.Distribution(name: name, buckets: (1...100).map { .init(upTo: $0 * step, count: each) })
+    }
+
+    private func side(step: UInt64, corrected: UInt64? = nil, each: UInt64 = 2) -> Comparison.Side {
+        var distributions = [distribution("propagation.undisturbed", step: step, each: each)]
+        if let corrected { distributions.append(distribution("live.corrected.undisturbed", step: corrected, each: each)) }
+        let run = MetricsDocument(
+            engine: corrected == nil ? .sim : .live, scenario: "s", scenarioHash: "h", seed: 1, nodes: 3, duration: .seconds(1),
+            metrics: [],
+            distributions: distributions, series: MetricsDocument.Series(interval: .seconds(1), columns: []))
+        return Comparison.Side(name: "side", runs: [run])
+    }
+
+    @Test("compare: the ratio of two tails is that without the relay's error, and is the surer the more was written")
+    func ratios() throws {
+        let comparison = try Comparison(side(step: 100), side(step: 150, corrected: 120))
+        #expect(comparison.ratios.map(\.percentile) == [50, 99])
+        let tail = try #require(comparison.ratios.last)
+        #expect(tail.left == 9.9 && tail.right == 11.88 && tail.rightAsMeasured == 14.85)
+        #expect(abs(tail.ratio - 1.2) < 1e-9 && tail.isClose && tail.interval.contains(tail.ratio))
+        let surer = try #require(try Comparison(side(step: 100, each: 200), side(step: 150, corrected: 120, each: 200)).ratios.last)
+        #expect(surer.interval.lowerBound > tail.interval.lowerBound)
+        #expect(try Comparison(side(step: 100), side(step: 130)).ratios.map(\.isClose) == [false, false])
+        #expect(try Comparison(side(step: 130), side(step: 100)).ratios.map(\.isClose) == [false, false])
+        #expect(try JSONDocument.parse(comparison.json).required("ratios").elements().last?.required("ratio").number() == 1.2)
+        #expect(comparison.ratioCells.last?[2] == "11.88 ms (measured 14.85)")
+    }
+
+    @Test("compare: a side that has measured nothing has no ratio")
+    func nothing() throws {
+        let comparison = try Comparison(side(step: 100), side(step: 100, each: 0))
+        #expect(comparison.ratios.isEmpty && comparison.ratioCells.isEmpty)
+    }
+
+    @Test("settled latencies: without the writes that a fault meets, and those before the members agree again")
+    func settled() {
+        func second(_ number: Int) -> Instant { .zero + .seconds(number) }
+        // Intervals of a second.
+        let recorder = RunRecorder(nodes: 3, duration: .seconds(200))
+        recorder.faultStarted(0, id: "cut", at: second(10))
+        recorder.faultEnded(0, at: second(20) - .milliseconds(1))
+        for number in 1..<30 {
+            let agreement = (12...21).contains(number) ? 500_000 : 1_000_000
+            recorder.sampled(.init(at: second(number).nanoseconds, agreement: agreement, missingWorst: 0, missingMean: 0, liveNodes: 3))
+        }
+        for (written, microseconds) in [(5, 5), (8, 13_000_000), (11, 11), (21, 21), (22, 22)] {
+            recorder.applied(after: .microseconds(microseconds), at: second(written) + .microseconds(microseconds))
+        }
+        #expect(recorder.settled(recorder.latency).map(\.upTo) == [5, 22])
+    }
+}

@@ -67,7 +67,9 @@ def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: 
         folder = root / f"tails-{engine}" / str(number)
         folder.parent.mkdir(parents=True, exist_ok=True)
         seed = parsed.seed if engine == "live" and parsed.seed else number
-        done = run([patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options], timeout=600, expect=None)
+        # In one session, a relay would share its turns at the processors with the relay, and the judge, of the run beside it.
+        done = run(["setsid", "--wait", patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options],
+                   timeout=600, expect=None)
         if not (folder / "metrics.json").exists():
             sys.exit(f"{engine}, seed {seed}, left no result: exit {done.returncode}: {done.stderr.strip()[-1500:]}")
         print(f"{engine} {number}: exit {done.returncode}", file=sys.stderr, flush=True)

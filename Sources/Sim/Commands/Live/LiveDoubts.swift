@@ -12,7 +12,7 @@ struct LiveDoubts {
         static let chain = 3
         /// QUIC allows a peer so long for an acknowledgement. What is later is sent again, so that the run is another one, not a later one.
         static let starvation: Duration = .milliseconds(25)
-        /// Figures as measured may be so many times what they are without the relay's error, or so many milliseconds more.
+        /// The median as measured may be so many times what it is without the relay's error, or so many milliseconds more.
         static let factor = 1.25
         static let negligibleMilliseconds = 1.0
         /// A rule in SQL that did not come true in time is in doubt when the relay may have taken one of so many parts of that time.
@@ -96,10 +96,10 @@ struct LiveDoubts {
             reasons.append(
                 "the 99th percentile of the agents' wait for a processor is \(timings.pickups.value(of: .p99)) ms, more than \(most) ms")
         }
-        for figure in [Histogram.Figure.p50, .p99] {
-            let (with, without) = (measured.value(of: figure), timings.corrected.value(of: figure))
-            guard with > without * Bounds.factor, with > without + Bounds.negligibleMilliseconds else { continue }
-            reasons.append("propagation.undisturbed.\(figure.rawValue) is \(with), and \(without) without the relay's delay error")
+        // Not the tail: that is one or two writes, from which a single stall is taken out well.
+        let (with, without) = (measured.value(of: .p50), timings.corrected.value(of: .p50))
+        if with > without * Bounds.factor, with > without + Bounds.negligibleMilliseconds {
+            reasons.append("propagation.undisturbed.p50_ms is \(with), and \(without) without the relay's delay error")
         }
         return reasons
     }

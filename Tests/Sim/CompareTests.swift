@@ -64,6 +64,14 @@ import Testing
         #expect(throws: JSONFailure.self) { try Comparison(side("a", 1...1), Comparison.Side(name: "b", runs: [])) }
     }
 
+    @Test("compare: a run without samples is left out of the mean of a percentile")
+    func withoutSamples() throws {
+        var empty = run(seed: 2, shift: 0)
+        (empty.metrics[0].value, empty.distributions[0].buckets) = (0, [])
+        let comparison = try Comparison(Comparison.Side(name: "a", runs: [run(seed: 1, shift: 0), empty]), side("b", 1...1))
+        #expect(comparison.metrics[0].delta == 0)
+    }
+
     @Test("compare: the interval of 95% covers a known difference about as often as it says")
     func coverage() throws {
         var random = Random(seed: 4)

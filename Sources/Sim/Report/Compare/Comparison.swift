@@ -66,7 +66,12 @@ public struct Comparison: Hashable, Sendable {
     }
 
     private static func row(_ name: String, _ left: Side, _ right: Side) -> MetricRow? {
-        func values(_ side: Side) -> [Double] { side.runs.compactMap { run in run.metrics.first { $0.name == name }?.value } }
+        let distribution = name.hasSuffix("_ms") ? name.split(separator: ".").dropLast().joined(separator: ".") : ""
+        func values(_ side: Side) -> [Double] {
+            // A run without samples has 0 for each percentile, which is no time that anything took.
+            let sampled = side.runs.filter { $0.distribution(distribution)?.count != 0 }
+            return (sampled.isEmpty ? side.runs : sampled).compactMap { run in run.metrics.first { $0.name == name }?.value }
+        }
         let (first, second) = (values(left), values(right))
         guard !first.isEmpty, !second.isEmpty else { return nil }
         func mean(_ values: [Double]) -> Double { values.reduce(0, +) / Double(values.count) }
@@ -109,7 +114,7 @@ public struct Comparison: Hashable, Sendable {
         for side in [left, right] + (floor.map { [$0] } ?? []) {
             guard let first = side.shortcomings.first else { continue }
             let which = side.runs.count == 1 ? "its run is" : "\(side.shortcomings.count) of its \(side.runs.count) runs are"
-            warnings.append("\(side.name): \(which) unusable, because the machine did not keep up: \(first)")
+            warnings.append("\(side.name): \(which) unusable: \(first)")
         }
         for side in [left, right] where side.runs.count < 10 {
             warnings.append("\(side.name) has \(side.runs.count) \(side.runs.count == 1 ? "run" : "runs"): fewer than 10 are no evidence")

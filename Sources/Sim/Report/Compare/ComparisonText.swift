@@ -113,59 +113,10 @@ extension Comparison {
     }
 
     /// A page like that of a run: one file, nothing from elsewhere.
-    public var html: String {
-        """
-        <!DOCTYPE html>
-        <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-        <title>\(Markup.escape(left.name)) and \(Markup.escape(right.name))</title>
-        <style>
-        \(Stylesheet.text)
-        </style></head><body>
-        \(Stylesheet.patterns)
-        <h1>Comparison</h1><p>\(Markup.escape(title))</p>
-        \(warnings.map { "<p>⚠ \(Markup.escape($0))</p>" }.joined(separator: "\n"))
-        <h2>Distributions</h2>
-        \(table(distanceCells, id: "distances"))
-        <div class="charts">\(charts)</div>
-        <h2>Numbers</h2>
-        \(table(metricCells, id: "metrics"))
-        </body></html>
-
-        """
-    }
-
-    private func table(_ cells: [[String]], id: String) -> String {
-        let rows = cells.enumerated().map { number, row in
-            let tag = number == 0 ? "th" : "td"
-            return "<tr>"
-                + row.enumerated().map { "<\(tag)\($0.offset > 0 ? " class=\"number\"" : "")>\(Markup.escape($0.element))</\(tag)>" }
-                .joined()
-                + "</tr>"
-        }
-        return "<table id=\"\(id)\">\(rows.joined(separator: "\n"))</table>"
-    }
-
-    private var charts: String {
-        let sides = [("a: \(left.name)", left), ("b: \(right.name)", right)] + (floor.map { [("floor: \($0.name)", $0)] } ?? [])
-        return distances.map { row in
-            let pooled = sides.map { name, side in
-                (
-                    name,
-                    MetricsDocument.Distribution(
-                        name: row.name, buckets: DistributionDistance.pool(side.runs.compactMap { $0.distribution(row.name)?.buckets }))
-                )
-            }.filter { $0.1.count > 0 }
-            let end = pooled.map { DistributionChart.percentile($0.1, 990) }.max() ?? 1
-            return LineChart(
-                id: "cdf-\(row.name.replacingDots)", title: row.name, explanation: "The axis ends at the wider side's 99th percentile.",
-                xTitle: "duration (ms)", yTitle: "share (%)", xMaximum: end, yMaximum: 105,
-                lines: pooled.map { LineChart.Line(name: $0.0, points: DistributionChart.curve($0.1, to: end), isStep: true) }
-            ).html
-        }.joined()
-    }
+    public var html: String { CompareCommand.page(of: self) }
 }
 
 extension String {
-    /// For names of JSON fields and HTML ids.
+    /// For names of JSON fields.
     fileprivate var replacingDots: String { split(separator: ".").joined(separator: "_") }
 }

@@ -240,14 +240,3 @@ struct ComparisonPage {
             """
     }
 }
-
-/// The table of ratios, the header first; empty for a comparison that has none.
-private protocol RatioTable {
-    var ratioCells: [[String]] { get }
-}
-
-extension RatioTable {
-    var ratioCells: [[String]] { [] }
-}
-
-extension Comparison: RatioTable {}

@@ -52,6 +52,9 @@ public final class SimulatedDisk {
         registration = DiskRegistration(name: vfsName, disk: self)
     }
 
+    /// What fails, and what a power loss leaves, is drawn from another stream.
+    package func reseed(_ random: Random) { self.random = random.fork("faults") }
+
     /// Where a store finds a database on this disk.
     public func location(_ path: String) -> StoreLocation { .virtual(vfs: vfsName, path: path) }
 

@@ -96,7 +96,7 @@ package final class Host {
     var diskRandom: Random
     /// Draws the times of the transport.
     @exclusivity(unchecked) private var transportRandom: Random
-    let nodeRandom: Random
+    private(set) var nodeRandom: Random
 
     package var sessions: [SessionID: SessionEnd] = [:]
     var nextPeerSession: UInt64 = 0
@@ -127,6 +127,14 @@ package final class Host {
         diskRandom = random.fork("disk")
         transportRandom = random.fork("transport")
         nodeRandom = random.fork("node")
+    }
+
+    /// The machine, and the processes that it starts from now on, draw from other streams.
+    func reseed(_ random: Random) {
+        diskRandom = random.fork("disk")
+        transportRandom = random.fork("transport")
+        nodeRandom = random.fork("node")
+        disk?.reseed(nodeRandom.fork("disk"))
     }
 
     /// What the next datagram or message of this machine takes besides its link.

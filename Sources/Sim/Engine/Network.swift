@@ -14,7 +14,7 @@ package struct Network {
     private let topology: Topology
     private let placement: [Int]
     private let rules: [LinkRule]
-    private let random: Random
+    private var random: Random
     private var models: [LinkModel] = []
     /// Rule and regions to the index of the model that they make.
     private var modelIndex: [ModelKey: Int] = [:]
@@ -44,6 +44,12 @@ package struct Network {
         self.random = random
         index = LinkIndex(nodes: scenario.topology.nodes)
         farthest = Array(repeating: nil, count: scenario.topology.nodes)
+    }
+
+    /// All links draw from other streams.
+    mutating func reseed(_ random: Random) {
+        self.random = random
+        for index in links.indices { links[index].state.reseed(random.fork("known link", UInt64(index))) }
     }
 
     // MARK: Partitions

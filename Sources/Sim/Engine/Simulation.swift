@@ -18,7 +18,7 @@ public final class Simulation {
     @exclusivity(unchecked) package var hosts: [Host] = []
     /// Numbers of hosts by identity.
     package var hostOf: [ActorID: Int] = [:]
-    package let faults: FaultPlan
+    package internal(set) var faults: FaultPlan
     package var workloads: WorkloadPlan
     @exclusivity(unchecked) package var trace = TraceHash()
     /// Judges the run.
@@ -50,7 +50,7 @@ public final class Simulation {
     var refusals = Refusals()
     @exclusivity(unchecked) package var sessions = SessionTable()
     /// Seeds the cuts of session bytes.
-    let cutSeed: UInt64
+    @exclusivity(unchecked) var cutSeed: UInt64
     /// Used again and again for what a node wants.
     @exclusivity(unchecked) package var effects = Effects()
     /// Events that nodes have handled.

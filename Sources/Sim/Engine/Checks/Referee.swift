@@ -6,7 +6,7 @@ import PatinaSimScenario
 /// It changes nothing of what happens, and knows no engine, only a `ClusterView`.
 package final class Referee {
     let scenario: Scenario
-    let faults: FaultPlan
+    var faults: FaultPlan
     @exclusivity(unchecked) package var metrics: RunMetrics
     @exclusivity(unchecked) package var checks: CheckBoard
     package var acknowledged: AcknowledgedWrites

@@ -24,8 +24,8 @@ package struct FaultPlan {
     }
 
     /// By start, then by the order of the file.
-    package let occurrences: [Occurrence]
-    private let scenario: Scenario
+    package internal(set) var occurrences: [Occurrence]
+    let scenario: Scenario
 
     /// More strikes of one fault than this are not planned.
     static let strikesMaximum = 100_000
@@ -79,11 +79,7 @@ package struct FaultPlan {
             else { return [] }
             var starts: [Instant] = []
             while starts.count < strikesMaximum {
-                switch pause {
-                case .uniform(let range): now = now + random.duration(in: range)
-                // A bounded pause, so that no two strikes share an instant.
-                case .exponential(let mean): now = now + max(.milliseconds(1), random.exponential(mean: mean))
-                }
+                now = now + length(of: pause, random: &random)
                 guard now < end else { break }
                 starts.append(now)
             }
@@ -91,7 +87,15 @@ package struct FaultPlan {
         }
     }
 
-    private static func strikes(
+    static func length(of pause: Fault.Pause, random: inout Random) -> Duration {
+        switch pause {
+        case .uniform(let range): random.duration(in: range)
+        // A bounded pause, so that no two strikes share an instant.
+        case .exponential(let mean): max(.milliseconds(1), random.exponential(mean: mean))
+        }
+    }
+
+    static func strikes(
         of fault: Fault, _ index: Int, at start: Instant, scenario: Scenario, random: inout Random
     ) -> [Occurrence] {
         guard let kind = FaultKind.named(fault.kind) else {

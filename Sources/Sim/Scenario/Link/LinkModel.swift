@@ -111,6 +111,8 @@ public struct LinkState: Sendable {
 
     /// - Parameter random: a stream of this link's own, so that traffic elsewhere does not change its draws.
     public init(random: Random) { self.random = random }
+
+    package mutating func reseed(_ random: Random) { self.random = random }
 }
 
 /// What becomes of a datagram.

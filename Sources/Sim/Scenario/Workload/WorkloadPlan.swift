@@ -51,6 +51,11 @@ package struct WorkloadPlan {
         }
     }
 
+    /// What has not come by `now` is drawn anew.
+    package mutating func reseed(_ random: Random, at now: Instant) {
+        for index in sources.indices { sources[index].reseed(random.fork("source", UInt64(index)), at: now) }
+    }
+
     /// The transaction of a source that is due.
     package mutating func take(source: Int) -> PlannedTransaction { sources[source].take(number: &lastNumber) }
 }

@@ -58,6 +58,7 @@ package struct RowWrite: Hashable {
 package struct WorkloadSource {
     private let interval: Duration
     private let confirmations: Int
+    private let begin: Instant
     private let end: Instant
     private let isOnce: Bool
     private var script: any WorkloadScript
@@ -73,7 +74,7 @@ package struct WorkloadSource {
         confirmations = workload.confirmations
         self.script = script
         self.random = random
-        end = to
+        (begin, end) = (from, to)
         next = from
         isOnce = workload.own?.isOnce ?? false
         if !isOnce { advance() }
@@ -92,6 +93,14 @@ package struct WorkloadSource {
         }
         closing = script.close()
         next = closing == nil ? nil : end
+    }
+
+    /// Draws from another stream, and anew when the next transaction comes: the wait for it has no memory.
+    mutating func reseed(_ random: Random, at now: Instant) {
+        self.random = random
+        guard !isOnce, closing == nil, !script.isUnderWay, now < end else { return }
+        next = max(begin, now)
+        advance()
     }
 
     /// The transaction that is due at `next`; moves on to the one after it. `number` is the last mark that was given out.

@@ -1,0 +1,79 @@
+import PatinaProtocol
+
+/// Another future for the faults of a run that is under way.
+extension FaultPlan {
+    /// Draws anew what has not begun: when it strikes, whom, and for how long. A fault on whose times a check, a workload or another fault
+    /// hangs keeps these times, because what hangs on them is under way or waits already.
+    ///
+    /// - Parameter begun: so many of `occurrences` have begun; they keep their places.
+    package mutating func redraw(after begun: Int, at now: Instant, random: Random) {
+        let anchored = scenario.anchors.compactMap(\.faultID)
+        var coming: [Occurrence] = []
+        for (index, fault) in scenario.faults.enumerated() {
+            var random = random.fork("fault \(fault.id)")
+            let last = occurrences[..<begun].filter { $0.fault == index }.map(\.whole.start).max()
+            let waiting = occurrences[begun...].filter { $0.fault == index }
+            // What rolls or flaps goes on as it began.
+            let open = waiting.filter { strike in last.map { strike.whole.start > $0 } ?? true }
+            coming += waiting.filter { strike in last.map { strike.whole.start <= $0 } ?? false }
+            // Whether there will be clones is decided when a run begins.
+            let keepsTimes = anchored.contains(fault.id) || fault.kind == "clone"
+            let kept = Set(open.map(\.whole.start)).sorted()
+            let starts = keepsTimes ? kept : starts(of: fault, after: last, now: now, random: &random) ?? kept
+            var drawn: [Occurrence] = []
+            for start in starts where drawn.count < Self.strikesMaximum {
+                var fault = fault
+                if keepsTimes, let end = open.first(where: { $0.whole.start == start })?.whole.end {
+                    fault.length = .uniform((end - start)...(end - start))
+                }
+                drawn += Self.strikes(of: fault, index, at: start, scenario: scenario, random: &random)
+            }
+            let hasSameTimes = drawn.map(\.start).min() == open.map(\.start).min() && Self.end(of: drawn) == Self.end(of: open)
+            // A backup is taken before its fault strikes, which may be in the past.
+            coming += drawn.allSatisfy { $0.start >= now } && (hasSameTimes || !keepsTimes) ? drawn : open
+        }
+        let sorted = coming.enumerated().sorted {
+            ($0.element.start, $0.element.fault, $0.offset) < ($1.element.start, $1.element.fault, $1.offset)
+        }
+        occurrences = Array(occurrences[..<begun]) + sorted.map(\.element)
+    }
+
+    private static func end(of strikes: [Occurrence]) -> Instant? { strikes.compactMap(\.end).max() }
+
+    /// When a fault strikes from now on that has not since `last`. Nil for one whose time is not drawn.
+    private func starts(of fault: Fault, after last: Instant?, now: Instant, random: inout Random) -> [Instant]? {
+        guard case .every(let pause, let from, let to) = fault.timing, let from = time(of: from), let end = time(of: to) else { return nil }
+        let since = last ?? from
+        var next: Instant
+        switch pause {
+        case .exponential: next = max(since, now) + Self.length(of: pause, random: &random)
+        case .uniform(let range):
+            let least = max(range.lowerBound, now - since)
+            next = since + random.duration(in: least...max(least, range.upperBound))
+        }
+        var starts: [Instant] = []
+        while next < end, starts.count < Self.strikesMaximum {
+            starts.append(next)
+            next = next + Self.length(of: pause, random: &random)
+        }
+        return starts
+    }
+}
+
+extension Scenario {
+    /// The times that its workloads, faults and checks name.
+    fileprivate var anchors: [TimeAnchor] {
+        var anchors = workloads.flatMap { [$0.from, $0.to] } + rules.compactMap(\.timing.after)
+        for fault in faults {
+            switch fault.timing {
+            case .once(let anchor): anchors.append(anchor)
+            case .every(_, let from, let to): anchors += [from, to]
+            }
+        }
+        for check in checks {
+            if case .eventually(_, let after, _) = check { anchors.append(after) }
+            if case .only(.eventually(_, let after, _), _) = check { anchors.append(after) }
+        }
+        return anchors
+    }
+}

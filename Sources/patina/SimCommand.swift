@@ -8,6 +8,7 @@ struct Sim: ParsableCommand {
             SimRun.self, SimShow.self, SimFaults.self, SimChecks.self, SimMetrics.self, SimChaos.self, SimMutants.self, SimSwarm.self,
             SimMerge.self,
             SimShrink.self,
+            SimWhy.self,
             SimReplay.self,
         ])
 }

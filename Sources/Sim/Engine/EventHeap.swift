@@ -48,6 +48,9 @@ package struct EventHeap<Payload> {
     package var isEmpty: Bool { near.isEmpty }
     /// The time of the first entry, in nanoseconds.
     package var firstTime: Int64? { isLateFirst ? late[0].time : near.last?.time }
+    /// How many entries were ever added, and how many before the first one.
+    package var added: UInt64 { sequence }
+    package var addedBeforeFirst: UInt64? { isLateFirst ? late[0].sequence : near.last?.sequence }
     private var isLateFirst: Bool { !late.isEmpty && late[0].precedes(near[near.count - 1]) }
 
     package mutating func push(_ payload: consuming Payload, at time: Int64) {

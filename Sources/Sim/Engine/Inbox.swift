@@ -100,7 +100,7 @@ extension Simulation {
     }
 
     /// The machine whose process has to act; nil when it is not a process that does.
-    private func receiver(of happening: Happening) -> Int? {
+    package func receiver(of happening: Happening) -> Int? {
         switch happening {
         case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .storeUpkeep(let host, _), .transportEvent(let host, _, _),
             .subscriptionTurn(let host, _), .storeMaintains(let host, _), .logMoves(let host, _), .transactionFinishes(let host, _),

@@ -75,7 +75,7 @@ public final class Simulation {
     private static let invariantStride: UInt64 = 256
 
     /// The mistake that the cluster has; nil outside of tests of checkers.
-    package let mutant: Mutant?
+    @exclusivity(unchecked) package internal(set) var mutant: Mutant?
     var mutantRandom: Random
     /// Chunks that the mutant `arrival-wins` has seen.
     package var arrivals: UInt64 = 0

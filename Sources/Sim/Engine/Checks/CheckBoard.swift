@@ -254,6 +254,14 @@ package struct CheckBoard {
         }
     }
 
+    /// The verdicts that nothing can change any more, while the run goes on.
+    var settled: [SimulationReport.CheckResult] {
+        zip(entries, results(metrics: [])).compactMap { entry, result in
+            if case .never = entry.check { return result.valid ? nil : result }
+            return entry.verdict == nil ? nil : result
+        }
+    }
+
     /// True for a percentile or a maximum of nothing.
     private static func hasNoSample(_ metric: String, _ metrics: [SimulationReport.Metric], _ latencies: Histogram) -> Bool {
         let words = metric.split(separator: ".")

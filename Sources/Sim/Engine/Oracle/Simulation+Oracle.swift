@@ -68,7 +68,7 @@ extension Simulation {
     }
 
     /// - Parameter compared: raised by one for each table that was looked at.
-    private func difference(
+    func difference(
         _ outcome: OracleLog.Outcome, _ store: Store, of host: Host, _ compared: inout Int
     ) throws(StoreError) -> String? {
         let reader = try store.makeReader()

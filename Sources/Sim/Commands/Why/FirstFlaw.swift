@@ -1,0 +1,71 @@
+import PatinaProtocol
+import PatinaSimEngine
+import PatinaSimScenario
+
+/// The step at which something went wrong that is still wrong when the check fails. Checks look now and then, or at the end; this looks
+/// after every step.
+struct FirstFlaw {
+    let step: Int
+    let words: String
+
+    /// Looks that read all rows of a node, or ask a rule.
+    private static let looksMaximum = 300
+
+    /// When the row came that a rule objects to.
+    ///
+    /// - Parameter start: the point of no return.
+    static func find(of rule: OwnRule, witness: Witness?, from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
+        let simulation = run.begin()
+        simulation.advance(steps: start - 1)
+        var looks = 0
+        for step in start...journal.last {
+            guard looks < looksMaximum, let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            let host = journal.steps[step].node.map { simulation.hosts[$0] }
+            let before = host?.ledger?.fingerprint
+            simulation.process(happening)
+            guard host?.ledger?.fingerprint != before else { continue }
+            looks += 1
+            guard let objection = simulation.objection(of: rule), witness?.isShown(in: objection) != false else { continue }
+            return FirstFlaw(step: step, words: objection.replacing("at \(simulation.now) ", with: ""))
+        }
+        return nil
+    }
+
+    /// When a node began to differ from its store, or its rows from its versions: the first such step from `start` on, else the last before.
+    static func find(from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
+        let simulation = run.begin(watching: [.matchesOracle, .incarnationAscends, .noDuplicateApply])
+        var ofNodes = [FirstFlaw?](repeating: nil, count: simulation.hosts.count)
+        var ofRows = ofNodes
+        var objection: FirstFlaw?
+        var looks = 0
+        func note(_ words: String?, at host: Host, step: Int, in flaws: inout [FirstFlaw?]) {
+            guard host.isUp else { return }
+            flaws[host.index] = words.map { flaws[host.index] ?? FirstFlaw(step: step, words: "at node:\(host.index), \($0)") }
+        }
+        for step in 1..<(journal.last + 1) {
+            // Rows that are wrong already are so since nobody knows when.
+            if step == start { for host in simulation.hosts { note(simulation.flawOfRows(at: host), at: host, step: 0, in: &ofRows) } }
+            // A look reads the disk, and a disk that fails now and then takes the run elsewhere for it.
+            guard let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            var (hosts, mayWrite) = (journal.steps[step].node.map { [simulation.hosts[$0]] } ?? [], false)
+            switch happening {
+            case .faultStarts, .faultEnds: (hosts, mayWrite) = (simulation.hosts, true)
+            case .storeFinishes, .transactionFinishes, .storeUpkeep, .storeMaintains, .parts, .hostResumes: mayWrite = true
+            default: break
+            }
+            simulation.process(happening)
+            for host in hosts {
+                note(simulation.flawOfNode(at: host), at: host, step: step, in: &ofNodes)
+                guard mayWrite, step >= start, looks < looksMaximum else { continue }
+                looks += 1
+                note(simulation.flawOfRows(at: host), at: host, step: step, in: &ofRows)
+            }
+            if objection == nil, !hosts.isEmpty, simulation.referee.checks.firstViolation == simulation.now {
+                objection = simulation.settledChecks.first { !$0.valid }.map { FirstFlaw(step: step, words: "\($0.name): \($0.detail)") }
+            }
+        }
+        for host in simulation.hosts where ofRows[host.index] != nil && simulation.flawOfRows(at: host) == nil { ofRows[host.index] = nil }
+        let flaws = (ofNodes + ofRows + [objection]).compactMap(\.self).filter { $0.step > 0 }
+        return flaws.filter { $0.step >= start }.min { $0.step < $1.step } ?? flaws.max { $0.step < $1.step }
+    }
+}

@@ -1,0 +1,120 @@
+import PatinaProtocol
+import PatinaSimEngine
+import PatinaSimMeasures
+import PatinaSimScenario
+
+/// A run up to its failure, step by step. Step 1 is the first entry of the heap; step 0 is the beginning.
+struct RunJournal {
+    struct Step {
+        var at = Instant.zero
+        var node: Int?
+        /// The step that put this one into the heap.
+        var parent = 0
+        var isTimer = false
+    }
+
+    struct Commit {
+        let step: Int
+        let node: Int
+        let writer: ActorID
+        /// Empty when nothing was written.
+        let versions: Range<UInt64>
+        let transactions: [PlannedTransaction]
+    }
+
+    private(set) var steps = [Step()]
+    private(set) var commits: [Commit] = []
+    /// The steps at which something comes in from outside: commits, and faults that begin. Ascending.
+    private(set) var landmarks: [Int] = []
+    /// The check that is explained; nil when none fails that was asked for.
+    private(set) var failure: SimulationReport.CheckResult?
+    /// Without a `failure`: the checks that fail and were not asked for.
+    private(set) var others: [String] = []
+    let strikes: [FaultPlan.Occurrence]
+
+    /// After this step the check has failed, or is about to be judged.
+    var last: Int { steps.count - 1 }
+
+    /// - Parameter wanted: a part of the name of the check; nil: the first that fails.
+    init(_ run: FailingRun, check wanted: String?) {
+        let simulation = run.begin()
+        strikes = simulation.faults.occurrences
+        func isWanted(_ check: SimulationReport.CheckResult) -> Bool { !check.valid && wanted.map { check.name.contains($0) } != false }
+        var parents = [Int](repeating: 0, count: Int(simulation.heap.added))
+        while failure == nil, let place = simulation.heap.addedBeforeFirst, let happening = simulation.nextHappening() {
+            var step = Step(at: simulation.now, node: simulation.node(at: happening), parent: parents[Int(place)])
+            var writer: Host?
+            switch happening {
+            case .timer: step.isTimer = true
+            case .faultStarts: landmarks.append(steps.count)
+            case .transactionFinishes(let node, _), .hostResumes(let node): writer = simulation.hosts[node]
+            default: break
+            }
+            let (waiting, head) = (writer?.uncommitted ?? [], writer.map(Self.head) ?? 0)
+            simulation.process(happening)
+            if let writer, writer.uncommitted.count < waiting.count {
+                landmarks.append(steps.count)
+                commits.append(
+                    Commit(
+                        step: steps.count, node: writer.index, writer: writer.identity,
+                        versions: (head + 1)..<(max(head, Self.head(of: writer)) + 1),
+                        transactions: waiting.dropLast(writer.uncommitted.count)))
+            }
+            parents += repeatElement(steps.count, count: Int(simulation.heap.added) - parents.count)
+            steps.append(step)
+            if simulation.referee.checks.firstViolation != nil { failure = simulation.settledChecks.first(where: isWanted) }
+        }
+        guard failure == nil else { return }
+        let failures = simulation.failuresAtEnd()
+        failure = failures.first(where: isWanted)
+        if failure == nil { others = failures.map(\.name) }
+    }
+
+    private static func head(of host: Host) -> UInt64 { host.ledger?.head(of: host.identity) ?? 0 }
+
+    func commit(at step: Int) -> Commit? { commits.first { $0.step == step } }
+
+    /// Steps that are gone back from an event to find who set it off.
+    private static let ancestorsMaximum = 4
+
+    /// The step that set a timer, or else the last one at another node that led to this one.
+    func origin(of step: Int) -> Int? {
+        var ancestor = step
+        for _ in 0..<Self.ancestorsMaximum {
+            ancestor = steps[ancestor].parent
+            guard let node = steps[ancestor].node else { return nil }
+            if steps[step].isTimer || node != steps[step].node { return ancestor }
+        }
+        return nil
+    }
+}
+
+extension Simulation {
+    /// The machine at which something happens; nil when it is none in particular.
+    func node(at happening: Happening) -> Int? {
+        switch happening {
+        case .hostStarts(let node), .hostResumes(let node), .storeBreaks(let node, _, _): node
+        default: receiver(of: happening)
+        }
+    }
+}
+
+/// The row that a rule objects to, by its first column: what tells this failure from others of the same check.
+struct Witness {
+    /// `seat = 1`
+    let words: String
+    /// As an objection has it, with the signs around it.
+    private let pattern: String
+
+    /// Nil for an objection that shows no row.
+    init?(objection: String) {
+        guard let opening = objection.firstRange(of: " row: (") ?? objection.firstRange(of: " rows: (") else { return nil }
+        let row = objection[opening.upperBound...]
+        guard let equals = row.firstRange(of: " = "), let end = row[equals.upperBound...].firstIndex(where: { $0 == "," || $0 == ")" })
+        else { return nil }
+        words = String(row[..<end])
+        pattern = "(" + row[...end]
+    }
+
+    func isShown(in objection: String) -> Bool { objection.contains(pattern) }
+}

@@ -1,0 +1,161 @@
+import PatinaProtocol
+import PatinaSimEngine
+import PatinaSimReport
+import PatinaSimScenario
+
+/// What happened at a step, in the words of somebody who knows the scenario and not the simulator.
+struct StepWords {
+    private let simulation: Simulation
+    private let journal: RunJournal
+    private var done = 0
+
+    /// Things of a list that are named, and characters of a statement and of a value.
+    private static let shown = 3
+    private static let statementLength = 60
+    private static let valueLength = 40
+
+    init(_ run: FailingRun, _ journal: RunJournal) { (simulation, self.journal) = (run.begin(), journal) }
+
+    /// `node:2 ran … while cut off from node:0`. Steps are asked for in ascending order.
+    mutating func words(at step: Int) -> String {
+        simulation.advance(steps: step - 1 - done)
+        done = step
+        guard let happening = simulation.nextHappening() else { return "the run ended" }
+        guard let node = journal.steps[step].node else {
+            defer { simulation.process(happening) }
+            return words(ofCluster: happening)
+        }
+        let host = simulation.hosts[node]
+        let (members, ledger, circumstances) = (host.members, host.ledger?.fingerprint, circumstances(of: node))
+        var text = journal.commit(at: step).map { "node:\(node) ran \(words($0))" } ?? words(happening, at: node)
+        simulation.process(happening)
+        if case .storeFinishes(_, _, .apply, _) = happening, host.ledger?.fingerprint == ledger {
+            text += ", which left its store as it was"
+        }
+        let changes = host.members.filter { member in
+            member.record.actor != host.identity && members.contains { $0.record.actor == member.record.actor && $0.state != member.state }
+        }
+        if !changes.isEmpty { text += " and took \(Self.list(changes.map { "\(name($0.record.actor)) for \($0.state)" }))" }
+        return text + (host.isUp ? "" : " and was down after that") + circumstances
+    }
+
+    /// With the names of nodes in place of their identities.
+    func readable(_ text: String) -> String {
+        simulation.hosts.reduce(text) { $0.replacing("\($1.identity)", with: "node:\($1.index)") }
+    }
+
+    private func words(_ happening: Happening, at node: Int) -> String {
+        switch happening {
+        case .hostStarts: "node:\(node) started"
+        case .timer(_, _, let timer): "node:\(node) met its deadline \(Self.words(timer))"
+        case .datagram(let from, _, let bytes): "node:\(node) got a \(Self.kind(of: bytes)) datagram from node:\(from)"
+        case .message(let message): "node:\(node) got a \(Self.kind(of: message.bytes)) message from node:\(message.from)"
+        case .messageRetry(let message): "node:\(node) tried again to reach node:\(message.to)"
+        case .sessionItem(let arrival):
+            "node:\(node) heard from node:\(simulation.sessions[arrival.session].ends[arrival.direction].host) in a sync session"
+        case .storeFinishes(_, _, .apply(let chunks, _), _):
+            "node:\(node) merged \(chunks.isEmpty ? "word that some versions are empty" : versions(of: chunks))"
+        case .storeFinishes(_, _, .read(let request), _):
+            "node:\(node) asked its store \(request.audit != nil ? "for an audit" : request.copy != nil ? "for a copy" : "what to send in a sync")"
+        default: simulation.line(happening).replacing("node \(node)", with: "node:\(node)")
+        }
+    }
+
+    private func words(ofCluster happening: Happening) -> String {
+        switch happening {
+        case .faultStarts(let occurrence): words(strike: occurrence, "began")
+        case .faultEnds(let occurrence): words(strike: occurrence, "ended")
+        case .transactionArrives: "a client came with a transaction"
+        default: simulation.line(happening)
+        }
+    }
+
+    private func words(strike occurrence: Int, _ verb: String) -> String {
+        let strike = journal.strikes[occurrence]
+        let fault = simulation.scenario.faults[strike.fault]
+        var whom = strike.whole.nodes.map { " of \(Self.nodes($0))" } ?? ""
+        if let partition = (strike.action as? PartitionAction)?.partition {
+            for node in simulation.hosts.indices {
+                let others = simulation.hosts.indices.filter { $0 != node && partition.cuts(from: node, to: $0) }
+                guard !others.isEmpty else { continue }
+                whom = ": node:\(node) does not reach \(Self.nodes(others))"
+                break
+            }
+        }
+        return "the fault \"\(fault.id)\" \(verb) (\(fault.kind)\(whom))"
+    }
+
+    private func circumstances(of node: Int) -> String {
+        let network = simulation.network
+        let apart = simulation.hosts.indices.filter {
+            $0 != node && (network.isCut(from: node, to: $0) || network.isCut(from: $0, to: node))
+        }
+        if !apart.isEmpty { return " while cut off from \(Self.nodes(apart))" }
+        let now = simulation.now
+        let active = journal.strikes.filter { $0.start <= now && $0.end.map { $0 > now } != false }.map(\.fault)
+        let names = Set(active).sorted().map { "\"\(simulation.scenario.faults[$0].id)\"" }
+        return names.isEmpty ? "" : " during the fault \(Self.list(names))"
+    }
+
+    // MARK: Transactions
+
+    private func words(_ commit: RunJournal.Commit) -> String {
+        let outcome = commit.versions.isEmpty ? ", which wrote no version" : " as its version \(commit.versions.lowerBound)"
+        let isOwn = commit.transactions.allSatisfy { $0.own != nil }
+        return Self.list(commit.transactions.map(words(of:))) + (isOwn && !commit.versions.isEmpty ? "" : outcome)
+    }
+
+    private func words(of transaction: PlannedTransaction) -> String {
+        if let client = transaction.own {
+            let parameters = client.workload.parameters(of: transaction.statements).map { "\($0.name) = \(Self.words($0.value))" }
+            return "workload.\(client.index) \"\(Self.cut(client.workload.text, Self.statementLength))\""
+                + (parameters.isEmpty ? "" : " with \(parameters.joined(separator: ", "))")
+        }
+        guard let row = transaction.rows.first else { return "a transaction" }
+        let rows = transaction.rows.count == 1 ? "row \(row.key)" : "\(transaction.rows.count) rows"
+        return "a \(row.kind == .delete ? "deletion" : "write") of \(rows) of \(simulation.workloads.tables[row.table].name)"
+    }
+
+    private func versions(of chunks: [Chunk]) -> String {
+        var texts: [String] = []
+        for id in chunks.map(\.id) {
+            let commit = journal.commits.first { $0.writer == id.actor && $0.versions.contains(id.version) }
+            let time = commit.map { " (written at \(Explanation.seconds(journal.steps[$0.step].at)))" } ?? ""
+            let text = "\(id.isComplete ? "" : "a part of ")version \(id.version) of \(name(id.actor))\(time)"
+            if !texts.contains(text) { texts.append(text) }
+        }
+        return Self.list(texts)
+    }
+
+    // MARK: Small words
+
+    private func name(_ identity: ActorID) -> String { simulation.hostOf[identity].map { "node:\($0)" } ?? "\(identity)" }
+
+    private static func words(_ timer: Timer) -> String {
+        String(EventWords.of(.deadlinePassed(timer)).dropFirst("deadline ".count).prefix { $0 != "(" && $0 != " " })
+    }
+
+    private static func kind(of bytes: [UInt8]) -> String {
+        bytes.count > 3 ? MessageKind(rawValue: bytes[3]).map { "\($0)" } ?? "strange" : "short"
+    }
+
+    static func words(_ value: Value) -> String {
+        switch value {
+        case .null: "NULL"
+        case .integer(let number): "\(number)"
+        case .real(let number): "\(number)"
+        case .text(let text): "'\(cut(String(decoding: text, as: UTF8.self), valueLength))'"
+        case .blob(let bytes): "\(bytes.count) bytes"
+        }
+    }
+
+    private static func cut(_ text: String, _ length: Int) -> String { text.count > length ? text.prefix(length) + "…" : text }
+
+    private static func nodes(_ nodes: [Int]) -> String { list(nodes.map { "node:\($0)" }) }
+
+    private static func list(_ texts: [String]) -> String {
+        let named = texts.count > shown ? texts.prefix(shown - 1) + ["\(texts.count - shown + 1) more"] : texts[...]
+        guard named.count > 1, let last = named.last else { return named.joined() }
+        return named.dropLast().joined(separator: ", ") + " and " + last
+    }
+}

@@ -1,0 +1,183 @@
+import PatinaProtocol
+import PatinaSimEngine
+import PatinaSimMeasures
+import PatinaSimReport
+import PatinaSimScenario
+
+/// What `patina sim why` does: runs a failing run again up to a moment, lets it go on with new randomness, and finds the events after which
+/// it fails and before which it does not (`docs/why.md`).
+package struct WhyCommand {
+    package var file: String
+    /// Nil: the scenario's first seed.
+    package var seed: UInt64?
+    /// `path=value` each, as with `--set`.
+    package var overrides: [String] = []
+    /// Draw the knobs that the scenario's `[swarm]` names from the seed, as a swarm does.
+    package var draws = false
+    package var mutant: Mutant?
+    /// A part of the name of the check to explain; nil: the first that fails.
+    package var check: String?
+    /// Simulated work after which no more futures are begun: one for each event, and for 200 bytes that are delivered.
+    package var budget = Self.defaultBudget
+    /// Changes how long it takes, and nothing else.
+    package var jobs = 1
+    /// The program that serves as worker; nil: everything runs in this process, and a broken invariant ends it.
+    package var executable: String?
+    /// Made when it is missing; receives `why.html` and `why.json`.
+    package var directory: String?
+
+    package static let defaultBudget = 8_000_000
+    /// The budget must be enough for so many runs.
+    private static let runsMinimum = 40
+    /// Percent of the budget that may be gone when the point of no return is found: the rest is for the jump of the open futures.
+    private static let calmShare = 60
+
+    package struct Progress {
+        package let futures: Int
+        /// Of the budget.
+        package let percent: Int
+    }
+
+    package enum Answer {
+        case explained(Explanation)
+        /// There is nothing to explain; says so, and what to do.
+        case holds(String)
+    }
+
+    package init(file: String, seed: UInt64? = nil) { (self.file, self.seed) = (file, seed) }
+
+    /// - Throws: when the scenario cannot be read, its run is too large for the budget or ends the process, or nothing can be written.
+    package func run(progress: @escaping (Progress) -> Void = { _ in }) throws(ScenarioError) -> Answer {
+        let run = try load()
+        if let directory { try SimulationCommand.prepare(directory) }
+        let pool = FuturePool(run: run, file: file, worker: executable.map { ($0, workerArguments(run.seed)) }, jobs: jobs)
+        let work = try rehearse(in: pool)
+        let journal = RunJournal(run, check: check)
+        guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
+        let rule = run.scenario.rules.first { $0.name == failure.name }
+        let explorer = Explorer(
+            journal: journal, check: failure.name, witness: rule == nil ? nil : Witness(objection: failure.detail), pool: pool,
+            workOfRun: work, budget: budget, progress: progress)
+        let explanation = try explain(failure, rule: rule, of: run, explorer)
+        if let directory {
+            try SimulationCommand.write(explanation.json, to: "\(directory)/why.json")
+            try SimulationCommand.write(explanation.html, to: "\(directory)/why.html")
+        }
+        return .explained(explanation)
+    }
+
+    /// The other end of the pool: answers each line of standard input with one, until it ends.
+    package func serve(answer: (String) -> Void) throws(ScenarioError) {
+        let run = try load()
+        while let line = readLine() { answer((try? Future(line: line))?.outcome(of: run).line ?? "that it does not understand \(line)") }
+    }
+
+    private func load() throws(ScenarioError) -> FailingRun {
+        let scenario = try Scenario.load(path: file, overrides: overrides)
+        let seed = seed ?? scenario.seeds.first
+        return FailingRun(scenario: draws ? scenario.drawn(seed: seed) : scenario, seed: seed, mutant: mutant)
+    }
+
+    private func workerArguments(_ seed: UInt64) -> [String] {
+        var arguments = ["sim", "why", "--worker", "--seed", "\(seed)"] + overrides.flatMap { ["--set", $0] }
+        if draws { arguments.append("--swarm") }
+        if let mutant { arguments += ["--mutant", mutant.rawValue] }
+        return arguments + [file]
+    }
+
+    /// Runs it where it can do no harm, and says what that costs.
+    private func rehearse(in pool: FuturePool) throws(ScenarioError) -> Int {
+        let most = budget / Self.runsMinimum
+        let outcome = try pool.outcomes(of: [Future(kind: .same, workMaximum: most)])[0]
+        guard !outcome.hasDied else {
+            throw ScenarioError(
+                file: file, line: nil,
+                message: "the run ends its process, and only a check that fails can be explained; \"patina sim shrink\" makes it smaller")
+        }
+        guard outcome.work <= most else {
+            throw ScenarioError(
+                file: file, line: nil,
+                message: "a budget of \(budget) is not enough for \(Self.runsMinimum) such runs; make the scenario smaller with "
+                    + "\"patina sim shrink\", or raise --budget")
+        }
+        return outcome.work
+    }
+
+    private func advice(_ run: FailingRun, others: [String]) -> String {
+        guard others.isEmpty else {
+            return "no check with \"\(check ?? "")\" in its name fails with seed \(run.seed); these do: \(others.joined(separator: ", "))"
+        }
+        return "no check of \(run.scenario.name) fails with seed \(run.seed), so there is nothing to explain. \"patina sim swarm \(file)\" "
+            + "looks for a seed that fails; give all options of the line that reproduces it\(draws ? "" : ", --swarm too")"
+    }
+
+    private func explain(
+        _ failure: SimulationReport.CheckResult, rule: OwnRule?, of run: FailingRun, _ explorer: Explorer
+    ) throws(ScenarioError) -> Explanation {
+        let journal = explorer.journal
+        var (open, calm) = (JumpSearch(explorer, kind: .open), JumpSearch(explorer, kind: .calm))
+        try open.measureBeginning()
+        try calm.measureBeginning()
+        try calm.narrow(percent: open.points[0].percent < JumpSearch.certain ? Self.calmShare : 100)
+        let decisive = calm.jumps.first
+        var counterpart: Explanation.Point?
+        if rule != nil, let decisive, decisive.after.step == decisive.before.step + 1, let commit = journal.commit(at: decisive.after.step)
+        {
+            counterpart = try Counterpart.find(of: commit, in: run, explorer)
+        }
+        try open.narrow(percent: 100)
+
+        let start = (decisive ?? open.jumps.first)?.after.step ?? 1
+        let flaw =
+            if let rule {
+                FirstFlaw.find(of: rule, witness: explorer.witness, from: start, in: run, journal)
+            } else {
+                FirstFlaw.find(from: start, in: run, journal)
+            }
+        var findings: [(step: Int, finding: Explanation.Finding)] = []
+        findings += open.jumps.prefix(1).map { ($0.after.step, .likely(before: $0.before, after: $0.after)) }
+        findings += calm.jumps.prefix(1).map { ($0.after.step, .decided(before: $0.before, after: $0.after)) }
+        if let counterpart { findings.append((counterpart.step, .needed(without: counterpart))) }
+        if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
+        if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }
+        // The lesser jumps, where they could be narrowed down.
+        for jump in calm.jumps.dropFirst() where jump.after.step == jump.before.step + 1 {
+            findings.append((jump.after.step, .decided(before: jump.before, after: jump.after)))
+        }
+        for jump in open.jumps.dropFirst() where jump.after.step == jump.before.step + 1 {
+            findings.append((jump.after.step, .likely(before: jump.before, after: jump.after)))
+        }
+        return explanation(failure, findings, open: open.points, calm: calm.points, of: run, explorer)
+    }
+
+    /// - Parameter findings: the weightiest first.
+    private func explanation(
+        _ failure: SimulationReport.CheckResult, _ findings: [(step: Int, finding: Explanation.Finding)], open: [Explanation.Point],
+        calm: [Explanation.Point], of run: FailingRun, _ explorer: Explorer
+    ) -> Explanation {
+        let journal = explorer.journal
+        var candidates: [Explanation.Candidate] = []
+        for (step, finding) in findings {
+            if let known = candidates.firstIndex(where: { $0.step == step }) {
+                candidates[known].findings.append(finding)
+            } else {
+                candidates.append(Explanation.Candidate(step: step, at: journal.steps[step].at, node: journal.steps[step].node, finding))
+            }
+        }
+        var words = StepWords(run, journal)
+        for index in candidates.indices.sorted(by: { candidates[$0].step < candidates[$1].step }) {
+            candidates[index].event = words.words(at: candidates[index].step)
+            candidates[index].findings = candidates[index].findings.map { finding in
+                if case .shows(let flaw) = finding { .shows(words.readable(flaw)) } else { finding }
+            }
+        }
+        let again = SimulationCommand.reproduction(file: file, seed: run.seed, overrides: overrides, draws: draws)
+        let end = journal.steps[journal.last].at
+        return Explanation(
+            scenario: run.scenario.name, seed: run.seed, check: failure.name, objection: words.readable(failure.detail),
+            witness: explorer.witness?.words, candidates: candidates, open: open, calm: calm,
+            faults: journal.strikes.filter { $0.start <= end }.map {
+                Explanation.Strike(id: run.scenario.faults[$0.fault].id, from: $0.start, to: min($0.end ?? end, end))
+            }, cost: explorer.cost, reproduction: again + (mutant.map { " --mutant \($0.rawValue)" } ?? ""))
+    }
+}

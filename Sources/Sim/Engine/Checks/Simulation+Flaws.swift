@@ -1,0 +1,62 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// Looks between two entries of the heap at what the checks look at now and then, or at the end. Nothing here gives a verdict.
+extension Simulation {
+    /// The verdicts that nothing can change any more.
+    package var settledChecks: [SimulationReport.CheckResult] {
+        guard let ownSQL else { return referee.checks.settled }
+        return referee.checks.settled + (ownSQL.rules.results(in: self, hasWrites: true) + ownSQL.tally.results).filter { !$0.valid }
+    }
+
+    /// What is wrong with what a node believes; nil when nothing is, or it is down.
+    package func flawOfNode(at host: Host) -> String? {
+        guard let process = host.process else { return nil }
+        let (believed, status) = (process.node.ledger, process.node.status)
+        if let problem = QueueBounds.problem(status, host.limits) ?? ByteBounds.problem(status, host.limits) { return "it has \(problem)" }
+        guard let stored = process.store?.ledger else { return nil }
+        if !host.hasLostData, let missing = referee.acknowledged.missing(from: stored, onlyHost: host.index) {
+            return "it lacks \(missing)"
+        }
+        return LedgerCopy.difference(believed, stored)
+    }
+
+    /// What is wrong with the rows of a node; nil when nothing is, or they cannot be read. Reads all of them.
+    ///
+    /// For a moment a sound node may have such a flaw: sync leaves out what was overwritten, and what overwrote it may come later.
+    package func flawOfRows(at host: Host) -> String? {
+        guard let store = host.process?.store else { return nil }
+        if let problem = (try? store.verify())?.first { return problem }
+        guard referee.checks.watches(.matchesOracle) else { return nil }
+        let ledger = store.ledger
+        var compared = 0
+        return try? difference(oracle.outcome { ledger[$0]?.complete ?? IntervalSet() }, store, of: host, &compared)
+    }
+
+    /// What a rule would object to if it had to hold at this moment.
+    package func objection(of rule: OwnRule) -> String? {
+        var alone = scenario
+        alone.rules = [rule]
+        alone.rules[0].timing = .always(after: TimeAnchor(.beginning))
+        var board = RuleBoard(scenario: alone, faults: faults)
+        for (index, question, nodes) in board.due(at: clock.now) {
+            for node in nodes {
+                guard let reader = try? hosts[node].process?.store?.makeReader() else { continue }
+                defer { reader.close() }
+                if let answer = try? QueryAnswer(to: question, from: reader) { board.hear(.rows(answer), of: node, to: index) }
+            }
+            board.judge(index, at: clock.now)
+        }
+        return board.results(in: self, hasWrites: true).first { !$0.valid }?.detail
+    }
+}
+
+extension Host {
+    /// The transactions that wait for the writer.
+    package var uncommitted: [PlannedTransaction] {
+        get { waiting }
+        set { waiting = newValue }
+    }
+}

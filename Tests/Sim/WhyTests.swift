@@ -25,13 +25,15 @@ import Testing
         #expect([lost - 1, lost, kept].map(truth.happened) == [false, true, false])
     }
 
-    @Test("why: a witness is the first column of the first row, and is not found in a longer value")
+    @Test("why: a witness is the first row or its first column, and is not found in a longer value")
     func witness() throws {
-        let witness = try #require(Witness(objection: "at 2s node:1 finds what must not be, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"))
+        let objection = "at 2s node:1 finds what must not be, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
+        let witness = try #require(Witness(objection: objection, isWhole: false))
         #expect(witness.words == "seat = 1")
         #expect(witness.isShown(in: "2 rows: (seat = 0, n = 2), (seat = 1, n = 3)"))
         #expect(!witness.isShown(in: "1 row: (seat = 12, n = 2)"))
-        #expect(Witness(objection: "node:1 cannot run the query") == nil)
+        #expect(Witness(objection: objection, isWhole: true)?.words == "seat = 1, n = 2")
+        #expect(Witness(objection: "node:1 cannot run the query", isWhole: true) == nil)
     }
 
     @Test("why: a future and its outcome pass to a worker and back, whatever a check is called")

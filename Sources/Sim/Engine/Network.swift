@@ -47,7 +47,7 @@ package struct Network {
     }
 
     /// All links draw from other streams.
-    mutating func reseed(_ random: Random) {
+    package mutating func reseed(_ random: Random) {
         self.random = random
         for index in links.indices { links[index].state.reseed(random.fork("known link", UInt64(index))) }
     }

@@ -6,45 +6,60 @@ import PatinaStore
 
 /// The earlier transaction that it takes as well: most mistakes of applications are two transactions, each of which is right by itself.
 enum Counterpart {
-    /// Transactions that are left out on trial, and the futures of a first look at one and of the answer.
-    private static let trialsMaximum = 12
-    private static let futures = (glance: 2, reported: 16)
+    /// An earlier commit, as it stands to the one that decides.
+    private struct Suspect {
+        let step: Int
+        /// It has a value that the other one has, or the witness.
+        let isRelated: Bool
+        /// It has a value that the client of the other one has read.
+        let wasRead: Bool
+        let isUnheard: Bool
 
-    /// - Returns: its step, and how futures fare when the run is without it; nil when there is none, or when any of several would do.
-    static func find(
-        of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer
-    ) throws(ScenarioError) -> Explanation.Point? {
-        let journal = explorer.journal
-        let until = journal.steps[commit.step].at
-        for other in suspects(of: commit, in: run, explorer).prefix(trialsMaximum) {
-            guard explorer.hasBudget() else { return nil }
-            let asked = (0..<futures.reported).map { (kind: Future.Kind.omitting, steps: other.step - 1, number: $0) }
-            guard try !explorer.failures(Array(asked.prefix(futures.glance)), until: until).contains(true) else { continue }
-            var point = Explanation.Point(step: other.step, at: journal.steps[other.step].at)
-            point.futures = futures.reported
-            point.failed = try explorer.failures(Array(asked.dropFirst(futures.glance)), until: until).count { $0 }
-            if point.percent <= 100 - JumpSearch.certain { return point }
-        }
-        return nil
+        var weight: Int { (isRelated ? 2 : 0) + (wasRead ? 2 : 0) + (isUnheard ? 3 : 0) }
     }
 
-    /// Those first that are about the same thing, then those that the node had not heard of; of equal ones the latest.
-    private static func suspects(of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer) -> [RunJournal.Commit] {
+    /// Transactions that are left out on trial, and the futures of a first look at one, of a control, and of the answer.
+    private static let trialsMaximum = 12
+    private static let futures = (glance: 2, control: 8, reported: 16)
+
+    /// Nil when no transaction stands out.
+    static func find(
+        of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer
+    ) throws(ScenarioError) -> (step: Int, finding: Explanation.Finding)? {
+        let journal = explorer.journal
+        let suspects = suspects(of: commit, in: run, explorer)
+        for suspect in suspects.prefix(trialsMaximum) where explorer.hasBudget() {
+            func failing(_ kind: Future.Kind, _ numbers: Range<Int>) throws(ScenarioError) -> Int {
+                try explorer.failures(numbers.map { (kind, suspect.step - 1, $0) }, until: journal.steps[commit.step].at).count { $0 }
+            }
+            guard try failing(.omitting, 0..<futures.glance) == 0 else { continue }
+            // A narrow race goes away whatever is left out.
+            if !suspect.isRelated, try failing(.shaken, 0..<futures.control) < futures.control { continue }
+            var point = Explanation.Point(step: suspect.step, at: journal.steps[suspect.step].at)
+            point.futures = futures.reported
+            point.failed = try failing(.omitting, futures.glance..<futures.reported)
+            if point.percent <= 100 - JumpSearch.certain { return (suspect.step, .needed(without: point)) }
+        }
+        // Where one is left out another one may take its place.
+        return suspects.first { $0.isRelated && $0.isUnheard }.map { ($0.step, .unheard(by: commit.node)) }
+    }
+
+    /// The weightiest first, and of equal ones the latest.
+    private static func suspects(of commit: RunJournal.Commit, in run: FailingRun, _ explorer: Explorer) -> [Suspect] {
         let simulation = run.begin()
         simulation.advance(steps: commit.step - 1)
         let known = simulation.hosts[commit.node].ledger ?? VersionLedger()
         let own = parameters(of: commit)
-        let witness = explorer.witness?.words
-        let weighed = explorer.journal.commits.filter { $0.step < commit.step && !$0.versions.isEmpty }.map { other in
+        let witness = explorer.witness?.firstColumn
+        let suspects = explorer.journal.commits.filter { $0.step < commit.step && !$0.versions.isEmpty }.map { other in
             let theirs = parameters(of: other)
-            let sharesValue = theirs.contains { one in
-                own.contains { $0.value == one.value && ($0.name == one.name || $0.name.hasPrefix("read.")) }
-            }
+            let wasRead = theirs.contains { one in own.contains { $0.value == one.value && $0.name.hasPrefix("read.") } }
             let isWitness = theirs.contains { witness?.hasSuffix(" = \(StepWords.words($0.value))") == true }
-            let isUnheard = !known.isComplete(other.writer, other.versions.lowerBound)
-            return (commit: other, weight: (sharesValue || isWitness ? 2 : 0) + (isUnheard ? 3 : 0))
+            return Suspect(
+                step: other.step, isRelated: wasRead || isWitness || theirs.contains(where: own.contains), wasRead: wasRead,
+                isUnheard: !known.isComplete(other.writer, other.versions.lowerBound))
         }
-        return weighed.filter { $0.weight > 0 }.sorted { ($0.weight, $0.commit.step) > ($1.weight, $1.commit.step) }.map(\.commit)
+        return suspects.filter { $0.weight > 0 }.sorted { ($0.weight, $0.step) > ($1.weight, $1.step) }
     }
 
     /// Those that say what a transaction is about.

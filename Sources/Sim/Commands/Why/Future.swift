@@ -62,6 +62,8 @@ struct Future: Hashable {
         case calm
         /// The transactions of the next step write nothing; it goes on as it did until `until`, and calmly from there.
         case omitting
+        /// The same with other delays in the network in place of the omission, which changes them too.
+        case shaken
     }
 
     struct Outcome: Hashable {
@@ -89,10 +91,11 @@ struct Future: Hashable {
         let simulation = run.begin()
         simulation.advance(steps: steps)
         var done = steps
-        if kind == .omitting { done += omit(in: simulation) }
+        if kind == .shaken { simulation.network.reseed(Random(seed: number)) }
+        if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
         if kind != .same { simulation.branch(number) }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
-        var calm = kind == .calm || kind == .omitting ? Calm(simulation) : nil
+        var calm = kind == .same || kind == .open ? nil : Calm(simulation)
         while let happening = simulation.nextHappening() {
             if calm?.admits(happening, in: simulation) != false { simulation.process(happening) }
             done += 1
@@ -113,10 +116,10 @@ struct Future: Hashable {
     }
 
     /// - Returns: how many entries happened.
-    private func omit(in simulation: Simulation) -> Int {
+    private func goOn(with simulation: Simulation) -> Int {
         var done = 0
         while let time = simulation.heap.firstTime, time <= until.nanoseconds, let happening = simulation.nextHappening() {
-            if done == 0, let node = simulation.node(at: happening) {
+            if kind == .omitting, done == 0, let node = simulation.node(at: happening) {
                 let host = simulation.hosts[node]
                 for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }
             }

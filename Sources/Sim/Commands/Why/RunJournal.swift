@@ -98,23 +98,3 @@ extension Simulation {
         }
     }
 }
-
-/// The row that a rule objects to, by its first column: what tells this failure from others of the same check.
-struct Witness {
-    /// `seat = 1`
-    let words: String
-    /// As an objection has it, with the signs around it.
-    private let pattern: String
-
-    /// Nil for an objection that shows no row.
-    init?(objection: String) {
-        guard let opening = objection.firstRange(of: " row: (") ?? objection.firstRange(of: " rows: (") else { return nil }
-        let row = objection[opening.upperBound...]
-        guard let equals = row.firstRange(of: " = "), let end = row[equals.upperBound...].firstIndex(where: { $0 == "," || $0 == ")" })
-        else { return nil }
-        words = String(row[..<end])
-        pattern = "(" + row[...end]
-    }
-
-    func isShown(in objection: String) -> Bool { objection.contains(pattern) }
-}

@@ -55,8 +55,15 @@ package struct WhyCommand {
         let journal = RunJournal(run, check: check)
         guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
         let rule = run.scenario.rules.first { $0.name == failure.name }
+        let witness = rule.flatMap { rule in
+            if case .always = rule.timing {
+                Witness(objection: failure.detail, isWhole: true)
+            } else {
+                Witness(objection: failure.detail, isWhole: false)
+            }
+        }
         let explorer = Explorer(
-            journal: journal, check: failure.name, witness: rule == nil ? nil : Witness(objection: failure.detail), pool: pool,
+            journal: journal, check: failure.name, witness: witness, pool: pool,
             workOfRun: work, budget: budget, progress: progress)
         let explanation = try explain(failure, rule: rule, of: run, explorer)
         if let directory {
@@ -120,7 +127,7 @@ package struct WhyCommand {
         try calm.measureBeginning()
         try calm.narrow(percent: open.points[0].percent < JumpSearch.certain ? Self.calmShare : 100)
         let decisive = calm.jumps.first
-        var counterpart: Explanation.Point?
+        var counterpart: (step: Int, finding: Explanation.Finding)?
         if rule != nil, let decisive, decisive.after.step == decisive.before.step + 1, let commit = journal.commit(at: decisive.after.step)
         {
             counterpart = try Counterpart.find(of: commit, in: run, explorer)
@@ -137,7 +144,7 @@ package struct WhyCommand {
         var findings: [(step: Int, finding: Explanation.Finding)] = []
         findings += open.jumps.prefix(1).map { ($0.after.step, .likely(before: $0.before, after: $0.after)) }
         findings += calm.jumps.prefix(1).map { ($0.after.step, .decided(before: $0.before, after: $0.after)) }
-        if let counterpart { findings.append((counterpart.step, .needed(without: counterpart))) }
+        if let counterpart { findings.append(counterpart) }
         if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
         if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }
         // The lesser jumps, where they could be narrowed down.

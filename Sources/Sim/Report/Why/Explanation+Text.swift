@@ -36,10 +36,11 @@ extension Explanation {
             return "from here on the check fails in \(after.percent) % of futures, \(before.percent) % before"
         case .decided(let before, let after):
             return (after.percent >= Self.certain ? "the point of no return. Even if" : "if")
-                + " nothing more is written and no other fault begins, the check fails\(witness.map { " for \($0)" } ?? "") in "
+                + " nothing more is written and no other fault begins, the check fails\(witness.map { " for (\($0))" } ?? "") in "
                 + "\(after.percent) % of futures, \(before.percent) % before"
         case .needed(let without): return "it takes this one, too. Without it \(without.failed) of \(without.futures) such futures fail"
-        case .shows(let flaw): return "here it first shows: \(flaw)"
+        case .unheard(let node): return "this one is about the same value, and node:\(node) had not heard of it when it wrote"
+        case .shows(let flaw): return "here it first shows: \(flaw.hasSuffix(", …") ? flaw.dropLast(3) + " and more" : flaw[...])"
         case .setsOff: return "this led to the event at which it first shows"
         }
     }

@@ -26,6 +26,8 @@ package struct Explanation: Hashable, Sendable {
         case decided(before: Point, after: Point)
         /// The event that decides does no harm in a run without this one.
         case needed(without: Point)
+        /// It has a value in common with the transaction that decides, whose node did not have it yet.
+        case unheard(by: Int)
         /// Something is wrong after it that was not before.
         case shows(String)
         /// It led to the event at which that shows.
@@ -50,7 +52,7 @@ package struct Explanation: Hashable, Sendable {
             for finding in findings {
                 switch finding {
                 case .likely(let before, _), .decided(let before, _): if before.step >= latest?.step ?? 0 { latest = before }
-                case .needed, .shows, .setsOff: return nil
+                case .needed, .unheard, .shows, .setsOff: return nil
                 }
             }
             return latest?.step == step - 1 ? nil : latest
@@ -165,6 +167,7 @@ extension Explanation.Finding {
         case .likely: "likely"
         case .decided: "decided"
         case .needed: "needed"
+        case .unheard: "unheard"
         case .shows: "shows"
         case .setsOff: "sets-off"
         }

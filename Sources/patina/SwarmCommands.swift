@@ -34,6 +34,14 @@ struct SimSwarm: ParsableCommand {
     @Flag(help: "Go on after a failure.")
     var keepGoing = false
 
+    @Flag(help: "Prefer draws near those that reached new states. Failures are written to --out, or to a folder in runs.")
+    var guided = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Give all nodes a mistake, to see how soon the swarm finds it; \"patina sim mutants\" lists them.", valueName: "name"))
+    var mutant: String?
+
     @OptionGroup var format: FormatOptions
 
     @Option(help: ArgumentHelp("Write swarm.json, and a folder for each of the first failures, to this folder.", valueName: "folder"))
@@ -41,6 +49,10 @@ struct SimSwarm: ParsableCommand {
 
     @Flag(help: .hidden)
     var worker = false
+
+    /// For `make measure-guided`.
+    @Flag(help: .hidden)
+    var blind = false
 
     func run() throws {
         guard !worker else {
@@ -56,6 +68,9 @@ struct SimSwarm: ParsableCommand {
         command.keepGoing = keepGoing
         command.executable = Environment.executable
         command.directory = out
+        command.isGuided = guided
+        command.isBlind = blind
+        command.mutant = try mutant.map(SimRun.mistake)
         let ticker = Ticker()
         let report: SwarmReport
         do {
@@ -144,6 +159,9 @@ enum SwarmSummary {
 
     private static func lines(_ report: SwarmReport) -> [String] {
         var lines = ["\(report.runs) of \(report.count) seeds of \(report.scenario), from \(report.from); digest \(report.digest)", ""]
+        if let guided = report.guidance {
+            lines += ["guided: \(guided.states) states; \(guided.discoveries) runs reached new ones, last run \(guided.lastDiscovery)", ""]
+        }
         if !report.coverage.isEmpty {
             var table = TextTable(columns: [("must happen in one seed", .left), ("seeds", .right)])
             for covered in report.coverage { table.add([covered.check, "\(covered.seeds)"]) }

@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaSimEngine
 import PatinaSimScenario
 
 /// What `patina sim swarm` does: runs a scenario with many seeds, each with knobs of its own, on all cores.
@@ -19,6 +20,13 @@ public struct SwarmCommand: Sendable {
     public var executable: String?
     /// Receives `swarm.json` and a folder for each of the first failures.
     public var directory: String?
+    /// Prefer draws near those that reached new states. Needs a `[swarm]`, and has no shards. Without a `directory` failures are written
+    /// to a folder in `runs`, because no seed alone draws them again.
+    public var isGuided = false
+    /// A mistake that all nodes have.
+    public var mutant: Mutant?
+    /// Mix draws as a guided swarm does, but take no notice of states: shows what these are good for.
+    package var isBlind = false
 
     /// Seeds of one swarm at most.
     public static let countMaximum: UInt64 = 10_000_000
@@ -44,7 +52,8 @@ public struct SwarmCommand: Sendable {
 
     /// Runs it. `progress` is called after each run.
     ///
-    /// - Throws: when the scenario cannot be read, a directory cannot be written, or no worker can be started.
+    /// - Throws: when the scenario cannot be read, a directory cannot be written, no worker can be started, or a guided swarm has shards
+    ///   or nothing to vary.
     public func run(progress: (Progress) -> Void) throws(ScenarioError) -> SwarmReport {
         let scenario = try Scenario.load(path: file, overrides: overrides)
         let first = from ?? scenario.seeds.first
@@ -56,10 +65,12 @@ public struct SwarmCommand: Sendable {
             throw ScenarioError(
                 file: file, line: nil, message: "a swarm has 1 to \(Self.countMaximum) seeds, and shard I/N needs 1 <= I <= N")
         }
+        var search = isGuided ? try guidedSearch(of: scenario, from: first, count: count) : nil
         if let directory { try SimulationCommand.prepare(directory) }
         var report = SwarmReport(
             scenario: scenario.name, scenarioHash: scenario.hash, file: file, overrides: overrides, from: first, count: count,
             shards: [shard.number], shardCount: shard.of)
+        report.mutant = mutant?.rawValue
         for check in scenario.checks {
             if check.mustHappen, !report.coverage.contains(where: { $0.check == check.name }) {
                 report.coverage.append(SwarmReport.Coverage(check: check.name, seeds: 0))
@@ -69,11 +80,7 @@ public struct SwarmCommand: Sendable {
         let total = count / shard.of + (count % shard.of >= shard.number ? 1 : 0)
         var index = shard.number - 1
         let pool = WorkerPool(executable: executable, overrides: overrides, jobs: max(1, jobs))
-        let problem = pool.run {
-            guard index < count else { return nil }
-            defer { index += shard.of }
-            return WorkerRequest(seed: first + index, file: file, draws: true)
-        } done: { request, result in
+        func add(_ request: WorkerRequest, _ result: WorkerResult) -> Bool {
             report.add(request, result)
             report.wallTime = .nanoseconds(SimulationCommand.monotonicNanoseconds() - started)
             progress(
@@ -81,24 +88,53 @@ public struct SwarmCommand: Sendable {
                     done: report.runs, of: total, failures: report.failuresCount, simulated: report.simulated, elapsed: report.wallTime))
             return keepGoing || report.failuresCount == 0
         }
+        func next() -> WorkerRequest? {
+            guard index < count else { return nil }
+            defer { index += shard.of }
+            return WorkerRequest(seed: first + index, file: file, draws: true, mutant: mutant)
+        }
+        let problem = isGuided ? search?.run(on: pool, done: add) : pool.run(next: next, done: add)
         if let problem { throw ScenarioError(file: file, line: nil, message: problem) }
-        if let directory {
-            try SimulationCommand.write(report.json, to: "\(directory)/swarm.json")
-            for failure in report.failures.prefix(Self.foldersMaximum) { try keep(failure, of: scenario, in: directory) }
+        report.guidance = search?.guidance
+        if let directory { try SimulationCommand.write(report.json, to: "\(directory)/swarm.json") }
+        guard let folder = report.guidance?.directory ?? directory else { return report }
+        for (place, failure) in report.failures.enumerated() where isGuided || place < Self.foldersMaximum {
+            let drawn = scenario.drawn(seed: failure.seed, loans: search?.loans(ofFailure: failure.seed) ?? [])
+            try keep(failure, of: drawn, in: folder, isRecorded: place < Self.foldersMaximum)
         }
         return report
     }
 
+    private func guidedSearch(of scenario: Scenario, from first: UInt64, count: UInt64) throws(ScenarioError) -> GuidedSearch {
+        guard shard.of == 1 else {
+            throw ScenarioError(
+                file: file, line: nil,
+                message: "a guided swarm has no shards, because each run depends on those before it; give each machine another --from")
+        }
+        let guide = SwarmGuide(scenario: scenario, from: first, isBlind: isBlind)
+        guard guide.hasChoices else {
+            throw ScenarioError(
+                file: file, line: nil,
+                message: "a guided swarm needs something to vary; name it in [swarm], such as vary = [\"link.*.latency x0.1..x10\"] "
+                    + "or faults = { kinds = \"10%\", strike = \"5%\" }")
+        }
+        // Searches that differ do not write over each other's failures.
+        let name = ["guided", String(scenario.hash.prefix(8)), "\(first)", mutant?.rawValue, isBlind ? "blind" : nil].compactMap(\.self)
+        return GuidedSearch(
+            guide: guide, first: WorkerRequest(seed: first, file: file, draws: true, mutant: mutant), count: count,
+            directory: directory ?? "runs/\(name.joined(separator: "-"))")
+    }
+
     /// What is needed to run a failure again and to look at it.
-    private func keep(_ failure: SwarmReport.Failure, of scenario: Scenario, in directory: String) throws(ScenarioError) {
+    private func keep(_ failure: SwarmReport.Failure, of drawn: Scenario, in directory: String, isRecorded: Bool) throws(ScenarioError) {
         let folder = "\(directory)/seed-\(failure.seed)"
-        var drawn = scenario.drawn(seed: failure.seed)
+        var drawn = drawn
         drawn.seeds = .list([failure.seed])
         try SimulationCommand.prepare(folder)
         try SimulationCommand.write(drawn.canonical, to: "\(folder)/scenario.toml")
         // A run that ends its process would end this one, too.
-        guard failure.checks.allSatisfy({ $0.name != WorkerResult.deadProcess }) else { return }
-        _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, out: folder)
+        guard isRecorded, failure.checks.allSatisfy({ $0.name != WorkerResult.deadProcess }) else { return }
+        _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, mutant: mutant, out: folder)
     }
 
     /// Joins the reports of shards, as `--out` or `--json` wrote them.

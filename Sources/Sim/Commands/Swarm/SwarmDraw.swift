@@ -4,33 +4,27 @@ import PatinaSimScenario
 extension Scenario {
     /// The scenario as a swarm runs it with one seed: every knob that `[swarm]` names is drawn from the seed. The same seed draws the same.
     /// A draw that makes no sense (a timeout longer than its period) is done again; after 20 of those the file's own values are used.
-    public func drawn(seed: UInt64) -> Scenario {
+    public func drawn(seed: UInt64) -> Scenario { drawn(seed: seed, loans: []) }
+
+    /// The same, but some choices are made as other seeds make them.
+    func drawn(seed: UInt64, loans: [SwarmLoan]) -> Scenario {
         guard swarm != SwarmSettings() else { return self }
-        var base = self
-        base.swarm = SwarmSettings()
-        // The canonical form has every key, so every knob can be scaled.
-        guard let document = try? DocumentValue.parse(base.canonical, file: file) else {
-            preconditionFailure("the canonical form of a scenario can be read")
+        let space = SwarmSpace(self)
+        for attempt in UInt64(0)..<20 {
+            if let scenario = space.draw(seed: seed, loans: loans, attempt: attempt) { return scenario }
         }
-        let random = Random(seed: seed).fork("swarm")
-        for attempt in 0..<20 {
-            let draw = SwarmDraw(
-                settings: swarm, scenario: base, document: document, random: random.fork("attempt", UInt64(attempt)))
-            let source = DocumentSource(file: file, locator: KeyLocator(""))
-            if let scenario = try? ScenarioReader(document: draw.apply(), source: source).read() { return scenario }
-        }
-        return base
+        return space.base
     }
 }
 
 /// Draws the knobs of one seed. Each value has a random stream of its own, forked by its path, so that another entry of `vary` changes
 /// nothing about it.
-private struct SwarmDraw {
+struct SwarmDraw {
     let settings: SwarmSettings
     let scenario: Scenario
     /// The file's own values.
     let document: DocumentValue
-    let random: Random
+    let stream: (SwarmChoice) -> Random
 
     func apply() -> DocumentValue {
         var document = document
@@ -80,7 +74,7 @@ private struct SwarmDraw {
     }
 
     private func draw(_ value: DocumentValue, _ variation: SwarmSettings.Variation, path: String) -> DocumentValue {
-        var random = random.fork("vary \(path)")
+        var random = stream(.value(path: path))
         if case .between(let low, let high) = variation.range {
             return SwarmRange.draw(from: low, to: high, like: value, using: &random) ?? value
         }
@@ -89,7 +83,7 @@ private struct SwarmDraw {
 
     /// A fault of the file: one in four does not strike, unless something else hangs on it; the others come and go at another pace.
     private func drawFault(_ fault: DocumentValue, _ variation: SwarmSettings.Variation, path: String) -> DocumentValue? {
-        var random = random.fork("vary \(path)")
+        var random = stream(.value(path: path))
         let isNeeded = Overrides.identifier(of: fault).map { document.mentions(fault: $0) } ?? false
         if random.below(4) == 0, !isNeeded { return nil }
         guard case .table(let entries) = fault else { return fault }
@@ -106,20 +100,10 @@ private struct SwarmDraw {
 
     /// Each kind that is on strikes by the second, each with a stream of its own: another kind changes nothing about it.
     private func addFaults(to document: DocumentValue) -> DocumentValue {
-        guard let faults = settings.faults, case .table(var entries) = document else { return document }
-        let first = scenario.warmup.nanoseconds / 1_000_000_000
-        let last = (scenario.duration - scenario.drain).nanoseconds / 1_000_000_000
+        guard settings.faults != nil, case .table(var entries) = document else { return document }
         var added: [DocumentValue] = []
         let breaksDisks = scenario.node.machine.synchronous == .full && !scenario.sharesVersions
-        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) {
-            var random = random.fork("fault \(kind.name)")
-            guard random.chance(partsPerMillion: faults.kinds), first < last else { continue }
-            for second in first..<last where random.chance(partsPerMillion: faults.strike) && added.count < Self.faultsMaximum {
-                let at = Duration.seconds(second) + .milliseconds(random.below(1_000))
-                let length = random.duration(in: DrawnFaultKind.length)
-                added.append(kind.fault(id: "drawn-\(added.count + 1)", at: at, for: length, using: &random))
-            }
-        }
+        for kind in DrawnFaultKind.all + (breaksDisks ? DrawnFaultKind.disks : []) { addStrikes(of: kind, to: &added) }
         guard !added.isEmpty else { return document }
         if let place = entries.firstIndex(where: { $0.key == "fault" }), case .array(let present) = entries[place].value {
             entries[place].value = .array(present + added)
@@ -130,6 +114,18 @@ private struct SwarmDraw {
         return .table(entries)
     }
 
+    func addStrikes(of kind: DrawnFaultKind, to added: inout [DocumentValue]) {
+        let first = scenario.warmup.nanoseconds / 1_000_000_000
+        let last = (scenario.duration - scenario.drain).nanoseconds / 1_000_000_000
+        var random = stream(.fault(kind: kind.name))
+        guard let faults = settings.faults, random.chance(partsPerMillion: faults.kinds), first < last else { return }
+        for second in first..<last where random.chance(partsPerMillion: faults.strike) && added.count < Self.faultsMaximum {
+            let at = Duration.seconds(second) + .milliseconds(random.below(1_000))
+            let length = random.duration(in: DrawnFaultKind.length)
+            added.append(kind.fault(id: "drawn-\(added.count + 1)", at: at, for: length, using: &random))
+        }
+    }
+
     /// Faults that are added to one run at most.
     private static let faultsMaximum = 200
 
@@ -137,7 +133,7 @@ private struct SwarmDraw {
     private func addChaos(to document: DocumentValue) -> DocumentValue {
         guard let chaos = settings.chaos, case .table(var entries) = document else { return document }
         let points = ChaosPoint.allCases.filter { point in
-            var random = random.fork("chaos \(point.name)")
+            var random = stream(.chaos(point: point.name))
             return random.chance(partsPerMillion: chaos.sites) || scenario.chaos.points.contains(point)
         }
         entries.removeAll { $0.key == "chaos" }

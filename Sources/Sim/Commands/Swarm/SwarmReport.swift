@@ -32,6 +32,21 @@ public struct SwarmReport: Hashable, Sendable {
     public var chaos: [Strikes] = []
     /// A digest over seeds and trace hashes that does not depend on the order: equal for equal builds.
     public var digest = Fingerprint.zero
+    /// The name of the mistake that all nodes had.
+    package var mutant: String?
+    /// Nil unless the swarm was guided.
+    package var guidance: Guidance?
+
+    /// What the search of a guided swarm came to.
+    package struct Guidance: Hashable, Sendable {
+        /// Has a folder for each failure that is listed: no seed alone draws these runs.
+        package var directory: String
+        /// States that some run reached; each doubling of how often or how far is one more.
+        package var states: UInt64 = 0
+        /// Runs that were the first to reach one, and the number of the last of them, from 1.
+        package var discoveries: UInt64 = 0
+        package var lastDiscovery: UInt64 = 0
+    }
 
     public struct Failure: Hashable, Sendable {
         public var seed: UInt64
@@ -65,7 +80,10 @@ public struct SwarmReport: Hashable, Sendable {
 
     /// The line that runs a failing seed again.
     public func reproduction(seed: UInt64) -> String {
-        SimulationCommand.reproduction(file: file, seed: seed, overrides: overrides, draws: true)
+        let line =
+            guidance.map { SimulationCommand.reproduction(file: "\($0.directory)/seed-\(seed)/scenario.toml", seed: seed) }
+            ?? SimulationCommand.reproduction(file: file, seed: seed, overrides: overrides, draws: true)
+        return line + (mutant.map { " --mutant \($0)" } ?? "")
     }
 
     mutating func add(_ request: WorkerRequest, _ result: WorkerResult) {
@@ -108,6 +126,9 @@ public struct SwarmReport: Hashable, Sendable {
         for report in reports.dropFirst() {
             guard report.scenarioHash == sum.scenarioHash else {
                 throw JSONFailure("the reports are of different scenarios: \(sum.scenarioHash) and \(report.scenarioHash)")
+            }
+            guard report.mutant == sum.mutant, report.guidance == nil, sum.guidance == nil else {
+                throw JSONFailure("the reports are of different swarms: one has another mutant, or is guided and so has no shards")
             }
             guard report.from == sum.from, report.count == sum.count, report.shardCount == sum.shardCount else {
                 throw JSONFailure("the reports are of different swarms: other seeds, or another number of shards")
@@ -158,6 +179,16 @@ extension SwarmReport {
             $0.field("sim_seconds", IndentedJSONWriter.seconds(simulated))
             $0.field("wall_seconds", IndentedJSONWriter.seconds(wallTime))
             $0.field("digest", digest.description)
+            if let mutant { $0.field("mutant", mutant) }
+            if let guidance {
+                $0.key("guided")
+                $0.object {
+                    $0.field("directory", guidance.directory)
+                    $0.field("states", number: "\(guidance.states)")
+                    $0.field("discoveries", number: "\(guidance.discoveries)")
+                    $0.field("last_discovery", number: "\(guidance.lastDiscovery)")
+                }
+            }
             $0.field("failures_count", number: "\(failuresCount)")
             $0.array("failures", of: failures) { failure, writer in
                 writer.object {
@@ -211,6 +242,12 @@ extension SwarmReport {
         wallTime = .microseconds(Int64((try top.required("wall_seconds").number() * 1_000_000).rounded()))
         guard let digest = ActorID(try top.required("digest").string()) else { throw JSONFailure("the digest is none") }
         self.digest = Fingerprint(high: digest.high, low: digest.low)
+        mutant = try top["mutant"]?.string()
+        if let guided = top["guided"] {
+            guidance = Guidance(
+                directory: try guided.required("directory").string(), states: try guided.required("states").whole(),
+                discoveries: try guided.required("discoveries").whole(), lastDiscovery: try guided.required("last_discovery").whole())
+        }
         failuresCount = try top.required("failures_count").whole()
         for each in try top.required("failures").elements() {
             var failure = Failure(seed: try each.required("seed").whole(), checks: [])

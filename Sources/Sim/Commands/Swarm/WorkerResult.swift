@@ -13,24 +13,33 @@ struct WorkerRequest: Hashable {
     var draws: Bool
     /// The mistake that all nodes have.
     var mutant: Mutant?
+    /// Of a guided swarm, whose runs say which states they reached: the choices that other seeds make.
+    var loans: [SwarmLoan]?
 
     /// One line of the protocol between a pool and its workers.
-    var line: String { "\(draws ? "swarm" : "plain") \(seed) \(mutant?.rawValue ?? "-") \(file)" }
+    var line: String {
+        let kind = loans.map { (["guided"] + $0.map(\.text)).joined(separator: ",") } ?? (draws ? "swarm" : "plain")
+        return "\(kind) \(seed) \(mutant?.rawValue ?? "-") \(file)"
+    }
 
-    init(seed: UInt64, file: String, draws: Bool, mutant: Mutant? = nil) {
+    init(seed: UInt64, file: String, draws: Bool, mutant: Mutant? = nil, loans: [SwarmLoan]? = nil) {
         self.seed = seed
         self.file = file
         self.draws = draws
         self.mutant = mutant
+        self.loans = loans
     }
 
     /// Nil for a line that no pool writes.
     init?(line: String) {
         let parts = line.split(separator: " ", maxSplits: 3, omittingEmptySubsequences: false)
-        guard parts.count == 4, ["swarm", "plain"].contains(parts[0]), let seed = UInt64(parts[1]), !parts[3].isEmpty else { return nil }
+        guard parts.count == 4, let seed = UInt64(parts[1]), !parts[3].isEmpty else { return nil }
+        let words = parts[0].split(separator: ",", omittingEmptySubsequences: false)
+        let loans = words[0] == "guided" ? words.dropFirst().compactMap { SwarmLoan(text: $0) } : nil
+        guard loans?.count == words.count - 1 || ["swarm", "plain"].contains(parts[0]) else { return nil }
         let mutant = Mutant(rawValue: String(parts[2]))
         guard mutant != nil || parts[2] == "-" else { return nil }
-        self.init(seed: seed, file: String(parts[3]), draws: parts[0] == "swarm", mutant: mutant)
+        self.init(seed: seed, file: String(parts[3]), draws: parts[0] != "plain", mutant: mutant, loans: loans)
     }
 }
 
@@ -55,6 +64,8 @@ struct WorkerResult: Hashable {
     var occurrences: [Occurrence] = []
     /// The chaos points that were on, and how often each struck.
     var chaos: [Occurrence] = []
+    /// Of a run of a guided swarm: the states that it reached, and how often or how far.
+    var states: [Occurrence] = []
 
     var valid: Bool { failures.isEmpty }
 
@@ -84,7 +95,8 @@ struct WorkerResult: Hashable {
             occurrences.map { "[\(IndentedJSONWriter.quote($0.check)),\($0.count)]" }.joined(separator: ",")
         }
         return "{\"trace\":\(IndentedJSONWriter.quote(traceHash)),\"events\":\(events),\"nanoseconds\":\(simulated.nanoseconds),"
-            + "\"failures\":[\(failed)],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]}"
+            + "\"failures\":[\(failed)],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
+            + (states.isEmpty ? "}" : ",\"states\":[\(pairs(states))]}")
     }
 
     init(line: String) throws(JSONFailure) {
@@ -99,6 +111,7 @@ struct WorkerResult: Hashable {
         }
         occurrences = try Self.pairs(try document.required("occurrences"))
         chaos = try Self.pairs(try document.required("chaos"))
+        if let reached = document["states"] { states = try Self.pairs(reached) }
     }
 
     private static func pairs(_ document: JSONDocument) throws(JSONFailure) -> [Occurrence] {
@@ -133,8 +146,13 @@ public enum SwarmWorker {
         do throws(ScenarioError) {
             var scenario = try Scenario.load(path: request.file, overrides: overrides)
             let isVaried = !request.draws || scenario.swarm != SwarmSettings()
-            if request.draws { scenario = scenario.drawn(seed: request.seed) }
-            return WorkerResult(Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant).run(), isVaried: isVaried)
+            if request.draws { scenario = scenario.drawn(seed: request.seed, loans: request.loans ?? []) }
+            let simulation = Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant)
+            guard request.loans != nil else { return WorkerResult(simulation.run(), isVaried: isVaried) }
+            let (report, states) = StateWatcher.run(simulation)
+            var result = WorkerResult(report, isVaried: isVaried)
+            result.states = states
+            return result
         } catch {
             return WorkerResult(failing: "the scenario is understood", error.description)
         }

@@ -28,9 +28,7 @@ WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foregro
 TEST_CLIENTS = failed=; for test in clients/*/test.sh; do PATINA="$(abspath $(RELEASE))" "$$test" || failed=yes; done; [ -z "$$failed" ]
 # Has a folder of its own, because `make test` does not need it.
 SCHEMATHESIS := .venv/schemathesis-4.32.5
-# Likewise; it makes the wheel.
-HATCHLING := .venv/hatchling-1.33.0
-PACKAGE = PYTHONPATH="$(abspath $(HATCHLING))" DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/run.py
+PACKAGE = DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/run.py
 # Comes with the toolchain. The library has no `main`, because the fuzzer has one.
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
@@ -61,7 +59,7 @@ release: deps-build ## Build the optimised executable, .build/release/patina
 demo: release ## Run one scenario simulated, then three live agents, and print both side by side
 	$(RELEASE) dev demo
 
-packages: release deps-packages $(HATCHLING) ## Write Debian packages, an archive, an image and the client libraries to dist (ONLY="debian image")
+packages: release deps-packages ## Write Debian packages, an archive, an image and the client libraries to dist (ONLY="debian image")
 	@$(PACKAGE) $(ONLY)
 
 test-packages: packages ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
@@ -194,8 +192,6 @@ fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from 
 	@PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/fuzz/openapi.py --patina $(RELEASE) $(OPTIONS)
 
 $(SCHEMATHESIS): | deps
-$(HATCHLING): | deps-packages
-$(SCHEMATHESIS) $(HATCHLING):
 	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
 fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits

@@ -1,4 +1,7 @@
-"""Reads, writes and follows the database of a Patina agent."""
+"""Reads, writes and follows the database of a Patina agent.
+
+PYTEST_DONT_REWRITE: as a plug-in comes with this package, pytest would otherwise warn where it was imported before pytest began.
+"""
 
 from .async_client import AsyncClient, AsyncRows
 from .attempts import Reconnect

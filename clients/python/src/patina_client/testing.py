@@ -1,8 +1,6 @@
 """A real agent for a test: `with LocalAgent("CREATE TABLE …") as agent: Client(agent.url)`."""
 
-import json
 import os
-import shutil
 import socket
 import subprocess
 import tempfile
@@ -12,10 +10,9 @@ from typing import Self
 
 from .client import Client
 from .errors import ConnectionFailed, PatinaError
+from .launching import STARTS, environment, find_executable, free_port, write_configuration
 
 START_SECONDS = 60.0
-STARTS = 3
-"""Another program may take a port between the moment in which it was free and the start."""
 
 
 class LocalAgent:
@@ -26,10 +23,7 @@ class LocalAgent:
     """
 
     def __init__(self, schema: str, *, join: "LocalAgent | None" = None, executable: str | os.PathLike[str] | None = None) -> None:
-        wanted = os.fspath(executable or os.environ.get("PATINA") or "patina")
-        if not (found := shutil.which(wanted)):
-            raise FileNotFoundError(f"there is no executable {wanted}: install Patina, or name it in the environment as PATINA")
-        self._executable = os.path.abspath(found)
+        self._executable = find_executable(executable)
         self._process: subprocess.Popen[bytes] | None = None
         self._folder = tempfile.TemporaryDirectory(prefix="patina-")
         self.directory = Path(self._folder.name)
@@ -54,8 +48,7 @@ class LocalAgent:
         log = self.directory / "agent.log"
         with log.open("wb") as file:
             command = [self._executable, "--config", str(self.directory / "config.toml"), "agent"]
-            # A variable such as DB__PATH or GOSSIP__BOOTSTRAP wins over the file, and is meant for an agent that is no test's.
-            variables = {name: value for name, value in os.environ.items() if "__" not in name}
+            variables = environment()
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=self.directory, env=variables)
         until = time.monotonic() + START_SECONDS
         with Client(self.url, timeout=5) as client:
@@ -86,23 +79,16 @@ class LocalAgent:
         self.close()
 
     def _configure(self, join: "LocalAgent | None") -> None:
-        api, self._gossip = _free(socket.SOCK_STREAM), _free(socket.SOCK_DGRAM)
+        api, self._gossip = (f"127.0.0.1:{free_port(kind)}" for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM))
         self.url = f"http://{api}"
         settings = {
-            "db": {"path": str(self.directory / "patina.db"), "schema_paths": [str(self.directory / "schema.sql")]},
-            "api": {"bind_addr": api},
-            "admin": {"uds_path": str(self.directory / "admin.sock")},
-            "gossip": {"bind_addr": self._gossip, "bootstrap": [join._gossip] if join else [], "plaintext": True},
-            "log": {"colors": False},
+            "db.path": self.directory / "patina.db",
+            "db.schema_paths": [self.directory / "schema.sql"],
+            "api.bind_addr": api,
+            "admin.uds_path": self.directory / "admin.sock",
+            "gossip.bind_addr": self._gossip,
+            "gossip.bootstrap": [join._gossip] if join else [],
+            "gossip.plaintext": True,
+            "log.colors": False,
         }
-        with (self.directory / "config.toml").open("w", encoding="utf-8") as file:
-            for section, keys in settings.items():
-                print(f"[{section}]", file=file)
-                for key, value in dict(keys).items():  # type: ignore[call-overload]
-                    print(f"{key} = {json.dumps(value, ensure_ascii=False)}", file=file)
-
-
-def _free(kind: int) -> str:
-    with socket.socket(socket.AF_INET, kind) as held:
-        held.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{held.getsockname()[1]}"
+        write_configuration(self.directory / "config.toml", settings)

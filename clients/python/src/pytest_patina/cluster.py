@@ -1,0 +1,183 @@
+"""Real agents on loopback, with a network that a test can cut."""
+
+import contextlib
+import os
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Self
+
+from patina_client import Client
+from patina_client.launching import find_executable
+
+from . import admin
+from .lifeline import Lifeline
+from .node import OWN_KEYS, Node, wait
+from .relay import Relay
+
+NODES = 3
+NODES_MAXIMUM = 64
+TIMEOUT_SECONDS = 120.0
+AnyPath = str | os.PathLike[str]
+Paths = AnyPath | Iterable[AnyPath]
+
+OPEN: "list[Cluster]" = []
+"""Those whose logs a test gets that fails now, whatever fixture they belong to."""
+
+
+class Cluster:
+    """Agents that know each other and are ready when this returns. They end with `close`, or with this process, however that ends.
+
+    - `nodes`: 1 to 64.
+    - `schema`: schema files or folders of them. `sql`: the text of one more.
+    - `settings`: for the configuration of every agent, such as `{"db.local_keys": ["notes"]}`.
+    - `timeout`: seconds that it may take to start, stop or settle; then comes a `ClusterError`.
+    - `directory`: an empty one for the agents' files, which stay. Without it they are removed.
+    """
+
+    def __init__(
+        self,
+        nodes: int = NODES,
+        *,
+        schema: Paths = (),
+        sql: str = "",
+        settings: Mapping[str, object] | None = None,
+        timeout: float = TIMEOUT_SECONDS,
+        executable: AnyPath | None = None,
+        directory: AnyPath | None = None,
+    ) -> None:
+        __tracebackhide__ = True
+        if not isinstance(nodes, int) or not 1 <= nodes <= NODES_MAXIMUM:
+            raise ValueError(f"a cluster has 1 to {NODES_MAXIMUM} nodes, not {nodes!r}")
+        keys = dict(_flat(settings or {}))
+        if taken := [key for key in keys if key in OWN_KEYS]:
+            raise ValueError(f"the cluster sets {', '.join(taken)} itself: leave that out of the settings")
+        files = [Path(path).absolute() for path in listed(schema)]
+        if missing := [str(path) for path in files if not os.path.exists(path)]:
+            raise FileNotFoundError(f"there is no schema file {', '.join(missing)}")
+        found = find_executable(executable)
+        self.nodes: list[Node] = []
+        self._timeout = timeout
+        self._sides = [0] * nodes
+        with contextlib.ExitStack() as stack:
+            folder = Path(directory or stack.enter_context(tempfile.TemporaryDirectory(prefix="patina-"))).absolute()
+            if sql:
+                files.append(folder / "schema.sql")
+                files[-1].write_text(sql, encoding="utf-8")
+            keys["db.schema_paths"] = files
+            lifeline = stack.enter_context(contextlib.closing(Lifeline()))
+            self._relay = stack.enter_context(contextlib.closing(Relay(nodes)))
+            for number in range(nodes):
+                self.nodes.append(node := Node(number, folder / f"node-{number}", keys, found, timeout, self._relay, lifeline))
+                stack.callback(node._close)
+                node._launch()
+            for node in self.nodes:
+                node._await_start()
+            wait(lambda: self._unsettled(wants_ready=True), timeout, "the cluster has not formed")
+            OPEN.append(self)
+            stack.callback(OPEN.remove, self)
+            self._opened = stack.pop_all()
+
+    @property
+    def clients(self) -> list[Client]:
+        """One for each node, which asks no other."""
+        return [node.client for node in self.nodes]
+
+    @property
+    def urls(self) -> list[str]:
+        return [node.url for node in self.nodes]
+
+    def settle(self, timeout: float | None = None) -> None:
+        """Waits until all running nodes take each other for alive and have the same transactions; in a partition, those of each side.
+
+        What was acknowledged before is then seen by queries at all of them, unless only nodes have it that are down or cut off.
+        While somebody goes on writing, that moment may not come.
+        """
+        __tracebackhide__ = True
+        wait(self._unsettled, self._timeout if timeout is None else timeout, "the cluster has not settled")
+
+    def partition(self, *sides: Node | int | Iterable[Node | int]) -> None:
+        """From now on nodes hear only those of their side. All that are not named are one more side. Clients reach every node.
+
+        `partition(0)` cuts one off; `partition([0, 1], [2, 3])`. It takes the place of an earlier partition.
+        """
+        __tracebackhide__ = True
+        places = [0] * len(self)
+        for place, side in enumerate(sides, 1):
+            for each in side if isinstance(side, Iterable) else [side]:
+                node = each if isinstance(each, Node) else self[each]
+                if node not in self.nodes:
+                    raise ValueError(f"{node} belongs to another cluster")
+                if places[node.number]:
+                    raise ValueError(f"{node} is named twice: it can be on one side only")
+                places[node.number] = place
+        if len(set(places)) < 2:
+            raise ValueError("all nodes would be on one side: name some of them, as in partition([0], [1, 2])")
+        self._divide(places)
+
+    def heal(self) -> None:
+        """Ends the partition. `settle` waits until the nodes have found each other again."""
+        self._divide([0] * len(self))
+
+    def close(self) -> None:
+        """Kills the agents."""
+        self._opened.close()
+
+    def __getitem__(self, number: int) -> Node:
+        if not isinstance(number, int) or not -len(self) <= number < len(self):
+            raise IndexError(f"there is no node {number!r}: they are numbered from 0 to {len(self) - 1}")
+        return self.nodes[number]
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(self.nodes)
+
+    def __len__(self) -> int:
+        return len(self.nodes)
+
+    def __repr__(self) -> str:
+        return f"<Cluster {' '.join(self.urls)}>"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _divide(self, sides: list[int]) -> None:
+        self._sides = sides
+        self._relay.divide(sides)
+
+    def _unsettled(self, wants_ready: bool = False) -> str | None:
+        __tracebackhide__ = True
+        running = [node for node in self.nodes if node._is_wanted()]
+        first: dict[int, tuple[Node, admin.Versions]] = {}
+        for node in running:
+            side = self._sides[node.number]
+            try:
+                members = node._ask({"Cluster": "AllMembers"})
+                # A client has its answer a moment before the node hears of the transaction: until then this is an error.
+                node._ask({"Sync": "CheckBookieConsistency"})
+                has = admin.versions(node._ask({"Sync": "Generate"})[0])
+            except OSError as error:
+                return f"{node} says: {error}"
+            alive = {member["address"] for member in members if member["state"] == "alive"}
+            if unknown := [other for other in running if self._sides[other.number] == side and other._address not in alive]:
+                return f"{node} does not take {unknown[0]} for alive"
+            if wants_ready and not any(member["self"] and member["caught_up"] for member in members):
+                return f"{node} has not caught up"
+            other, theirs = first.setdefault(side, (node, has))
+            if has != theirs:
+                return f"{other} and {node} do not have the same transactions; does somebody still write?"
+        return None
+
+
+def listed(paths: Paths) -> list[AnyPath]:
+    return [paths] if isinstance(paths, str | os.PathLike) else list(paths)
+
+
+def _flat(settings: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, object]]:
+    for key, value in settings.items():
+        if isinstance(value, Mapping):
+            yield from _flat(value, f"{prefix}{key}.")
+        else:
+            yield f"{prefix}{key}", value

@@ -1,0 +1,172 @@
+"""One agent of a cluster, through all its starts."""
+
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from patina_client import Client, PatinaError
+from patina_client.launching import STARTS, free_port, write_configuration
+
+from . import admin
+from .lifeline import Lifeline
+from .relay import LOOPBACK, Relay
+
+LOG_END_BYTES = 8_000
+"""So much of a log is in a message."""
+PAUSE_SECONDS = 0.02
+OWN_KEYS = (
+    *("db.path", "db.schema_paths", "api.bind_addr", "api.addr", "admin.uds_path", "admin.path", "gossip.plaintext"),
+    *("gossip.bind_addr", "gossip.addr", "gossip.external_addr", "gossip.client_addr", "gossip.bootstrap", "gossip.cluster_id"),
+)
+"""What makes the agents one cluster behind the relay, in all spellings: no test may set it."""
+
+
+class ClusterError(PatinaError):
+    """An agent does not start or stop, has ended by itself, or the cluster does not settle in time."""
+
+
+def wait(obstacle: Callable[[], str | None], timeout: float, goal: str) -> None:
+    """Until there is no obstacle."""
+    __tracebackhide__ = True
+    until = time.monotonic() + timeout
+    while found := obstacle():
+        if time.monotonic() >= until:
+            raise ClusterError(f"{goal} within {timeout:g} s: {found}. On a slow machine give it more, with --patina-timeout")
+        time.sleep(PAUSE_SECONDS)
+
+
+class Node:
+    """An agent with a folder of its own. Its data, `url` and `client` stay the same when it is started again."""
+
+    def __init__(
+        self, number: int, directory: Path, settings: Mapping[str, object], executable: str, timeout: float, relay: Relay, line: Lifeline
+    ) -> None:
+        self.number = number
+        """From 0, as in scenarios."""
+        self.directory = directory
+        """Has `patina.db`, `config.toml` and `agent.log`, the log of all starts."""
+        self._executable, self._timeout, self._relay, self._lifeline = executable, timeout, relay, line
+        self._process: subprocess.Popen[bytes] | None = None
+        self._log_start = 0
+        directory.mkdir()
+        (directory / "agent.log").touch()
+        # Bound, and never listening: the agent may bind beside it, and the system gives the port to nobody else while the agent is down.
+        self._reserved = socket.socket()
+        self._reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self._reserved.bind((LOOPBACK, 0))
+        api = f"{LOOPBACK}:{self._reserved.getsockname()[1]}"
+        self.url = f"http://{api}"
+        """For the program under test, or for an `AsyncClient`."""
+        token = settings.get("api.authorization.bearer-token")
+        self.client = Client(self.url, token=token if isinstance(token, str) else None)
+        self._settings = {
+            "log.colors": False,
+            "gossip.host_name": f"node-{number}",
+            **settings,
+            "db.path": directory / "patina.db",
+            "api.bind_addr": api,
+            "admin.uds_path": admin.SOCKET,
+            "gossip.plaintext": True,
+            "gossip.external_addr": self._address,
+            "gossip.bootstrap": [f"{LOOPBACK}:{port}" for other, port in enumerate(relay.ports) if other != number],
+            # No two clusters of this machine have the same, so a datagram that strays to a port's next owner joins nothing.
+            "gossip.cluster_id": relay.ports[0],
+        }
+
+    def __repr__(self) -> str:
+        return f"node {self.number}"
+
+    @property
+    def is_running(self) -> bool:
+        return self._process is not None and self._process.poll() is None
+
+    def start(self) -> None:
+        """Returns when the agent answers, which is before it has caught up: `settle` waits for that. Does nothing while it runs."""
+        __tracebackhide__ = True
+        if not self.is_running:
+            self._launch()
+            self._await_start()
+
+    def stop(self) -> None:
+        """SIGTERM: the agent says goodbye to the others. Returns when it has ended."""
+        __tracebackhide__ = True
+        try:
+            if process := self._process:
+                process.terminate()
+                wait(lambda: "it still runs" if process.poll() is None else None, self._timeout, f"{self} has not stopped")
+        finally:
+            self.kill()
+
+    def kill(self) -> None:
+        """SIGKILL, as a crash: nothing is finished, and what was acknowledged stays."""
+        self._relay.connect(self.number, None)
+        if self._process:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+
+    def restart(self) -> None:
+        """`stop`, then `start`."""
+        __tracebackhide__ = True
+        self.stop()
+        self.start()
+
+    def log(self) -> str:
+        """All that the agent has logged, in all its starts."""
+        return (self.directory / "agent.log").read_text(encoding="utf-8", errors="replace")
+
+    @property
+    def _address(self) -> str:
+        return f"{LOOPBACK}:{self._relay.ports[self.number]}"
+
+    def _log_end(self, since: int = 0) -> str:
+        with (self.directory / "agent.log").open("rb") as file:
+            file.seek(max(since, file.seek(0, 2) - LOG_END_BYTES))
+            return file.read(LOG_END_BYTES).decode(errors="replace")
+
+    def _launch(self) -> None:
+        port = free_port(socket.SOCK_DGRAM)
+        write_configuration(self.directory / "config.toml", {**self._settings, "gossip.bind_addr": f"{LOOPBACK}:{port}"})
+        self._relay.connect(self.number, port)
+        with (self.directory / "agent.log").open("ab") as log:
+            self._log_start = log.tell()
+            self._process = self._lifeline.start([self._executable, "--config", "config.toml", "agent"], self.directory, log, log)
+
+    def _await_start(self) -> None:
+        __tracebackhide__ = True
+        for left in reversed(range(STARTS)):
+            wait(lambda: self._silence() if self.is_running else None, self._timeout, f"{self} has not started")
+            if self.is_running:
+                return
+            self.kill()
+            said = self._log_end(self._log_start)
+            if not left or "in use" not in said:
+                raise ClusterError(f"{self} has not started:\n{said}")
+            self._launch()
+
+    def _silence(self) -> str | None:
+        try:
+            self._ask("Ping")
+            socket.create_connection(self._reserved.getsockname(), self._timeout).close()
+        except OSError as error:
+            return f"it does not answer ({error})"
+        return None
+
+    def _is_wanted(self) -> bool:
+        """False when the test has stopped it; an error when it has ended otherwise."""
+        __tracebackhide__ = True
+        if self._process and (code := self._process.poll()) is not None:
+            how = f"signal {-code}" if code < 0 else f"exit code {code}"
+            raise ClusterError(f"{self} has ended with {how}, and the test has not stopped it:\n{self._log_end(self._log_start)}")
+        return self._process is not None
+
+    def _ask(self, command: object) -> list[Any]:
+        return admin.ask(self.directory, command, self._timeout)
+
+    def _close(self) -> None:
+        self.kill()
+        self.client.close()
+        self._reserved.close()

@@ -1,0 +1,72 @@
+"""Runs a command of the simulator for its JSON."""
+
+import contextlib
+import json
+import os
+import re
+import tempfile
+import tty
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .lifeline import Lifeline
+
+SAID_BYTES = 8_000
+"""So much of the end of standard error is kept."""
+PROGRESS = re.compile(rb"(?:\r\x1b\[K)?(\d+) of (\d+) seeds, [^\r\n]*?seeds/s\n?")
+
+
+@dataclass(frozen=True)
+class Answer:
+    code: int
+    document: dict[str, Any] | None
+    """None when it has printed none."""
+    said: str
+    """On standard error, without the progress."""
+
+
+def run(command: list[str], directory: Path, progress: Callable[[int, int], None] = lambda *_: None) -> Answer:
+    """However this ends, the command and its workers end too."""
+    with contextlib.ExitStack() as stack:
+        output = stack.enter_context(tempfile.TemporaryFile())
+        lifeline = stack.enter_context(contextlib.closing(Lifeline()))
+        ours, theirs = _channel()
+        stack.callback(os.close, ours)
+        try:
+            process = lifeline.start(command, directory, output, theirs)
+        finally:
+            os.close(theirs)
+        stack.callback(process.wait)
+        stack.callback(lifeline.close)
+        said = b""
+        while piece := _read(ours):
+            said += piece
+            if counts := PROGRESS.findall(said):
+                progress(*map(int, counts[-1]))
+            said = PROGRESS.sub(b"", said)[-SAID_BYTES:]
+        code = process.wait()
+        output.seek(0)
+        try:
+            document = json.load(output)
+        except ValueError:
+            document = None
+    return Answer(code, document if isinstance(document, dict) else None, said.decode(errors="replace").strip())
+
+
+def _channel() -> tuple[int, int]:
+    """A swarm tells a terminal ten times a second how far it is, and a pipe every ten seconds."""
+    try:
+        ours, theirs = os.openpty()
+    except OSError:
+        return os.pipe()
+    tty.setraw(theirs)
+    return ours, theirs
+
+
+def _read(descriptor: int) -> bytes:
+    try:
+        return os.read(descriptor, SAID_BYTES)
+    except OSError:  # That is how a terminal ends.
+        return b""

@@ -1,0 +1,117 @@
+"""The fixture `patina`: simulations and clusters that know their test."""
+
+import collections
+import contextlib
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from . import artefacts, options
+from .cluster import NODES, TIMEOUT_SECONDS, AnyPath, Cluster, Paths, listed
+from .outcome import Outcome
+from .simulation import Simulation
+
+MARKER_KEYS = ("nodes", "schema", "sql", "settings")
+
+
+class Testbed:
+    """A relative path is looked for beside the test's file, then in the rootdir."""
+
+    __test__ = False  # Its name begins as those of classes of tests do.
+
+    def __init__(self, item: pytest.Item, folders: pytest.TempPathFactory) -> None:
+        self._item = item
+        self._folders = folders
+        self._clusters = contextlib.ExitStack()
+        self._names: collections.Counter[str] = collections.Counter()
+
+    def sim(
+        self,
+        scenario: AnyPath,
+        *,
+        seeds: int | range | None = None,
+        overrides: Mapping[str, str | int | float | bool] | None = None,
+        fails: bool | str = False,
+        jobs: int | None = None,
+    ) -> Outcome:
+        """Simulates a scenario as `patina sim swarm` does, and raises `SimulationFailed` at the first seed that fails.
+
+        - `seeds`: how many, or which: `range(7, 8)`. Without it, as many as the range in `run.seeds` has, or 100.
+        - `overrides`: as with `--set`, such as `{"topology.nodes": 5, "link.*.loss": "2%"}`.
+        - `fails`: some seed has to fail; with a text, in a check that has it in its name.
+        - `jobs`: processes at a time. Without it one for each core; workers of xdist share the cores out.
+        """
+        __tracebackhide__ = True
+        config = self._item.config
+        if isinstance(seeds, range) and (seeds.step != 1 or seeds.start < 0):
+            raise ValueError(f"seeds follow each other, from 0 or above: {seeds!r} does not")
+        first, count = (seeds.start, len(seeds)) if isinstance(seeds, range) else (None, seeds)
+        if (seed := config.getoption("patina_seed")) is not None:
+            first, count = seed, 1
+        elif (wanted := config.getoption("patina_seeds")) is not None:
+            count = wanted
+        if count is not None and (not isinstance(count, int) or count < 1):
+            raise ValueError(f"seeds is a number above 0, or a range that is not empty, and not {count!r}")
+        if fails == "":
+            raise ValueError("fails is True, or a part of the name of a check")
+        if jobs is None:
+            jobs = max(1, len(os.sched_getaffinity(0)) // getattr(config, "workerinput", {}).get("workercount", 1))
+        sets = [f"{path}={str(value).lower() if isinstance(value, bool) else value}" for path, value in (overrides or {}).items()]
+        executable, file = options.executable(config), self._find(scenario, "scenario")
+        self._names[file.stem] += 1
+        folder = artefacts.folder(self._item, file.stem if self._names[file.stem] == 1 else f"{file.stem}.{self._names[file.stem]}")
+        return Simulation(self._item, executable, file, sets, first, count, jobs, fails, folder).run()
+
+    def cluster(
+        self, nodes: int | None = None, *, schema: Paths | None = None, sql: str | None = None, settings: Mapping[str, object] | None = None
+    ) -> Cluster:
+        """Starts a `Cluster` that ends with the test. What is not said here is taken from the nearest marker, then from the options."""
+        __tracebackhide__ = True
+        config = self._item.config
+        said = self._said({"nodes": nodes, "schema": schema, "sql": sql, "settings": settings})
+        if "schema" in said:
+            files = [self._find(path, "schema file") for path in listed(said["schema"])]
+        elif not (files := [options.ini_folder(config) / path for path in config.getini("patina_schema")]):
+            pytest.fail(
+                'the cluster has no tables: mark the test with @pytest.mark.patina(schema="schema.sql") or (sql="CREATE TABLE …"), '
+                "or set patina_schema in the ini file",
+                pytrace=False,
+            )
+        cluster = Cluster(
+            said["nodes"] if "nodes" in said else options.number(config, "nodes", int, NODES),
+            schema=files,
+            sql=said.get("sql", ""),
+            settings=said["settings"],
+            timeout=options.number(config, "timeout", float, TIMEOUT_SECONDS),
+            executable=options.executable(config),
+            directory=self._folders.mktemp("patina"),
+        )
+        return self._clusters.enter_context(cluster)
+
+    def close(self) -> None:
+        self._clusters.close()
+
+    def _said(self, arguments: dict[str, Any]) -> dict[str, Any]:
+        """Module, class, function, call: the later word holds. Settings add up; tables are all from one of them."""
+        __tracebackhide__ = True
+        markers = list(self._item.iter_markers("patina"))
+        for marker in markers:
+            if wrong := [*marker.args, *(key for key in marker.kwargs if key not in MARKER_KEYS)]:
+                pytest.fail(f"the marker patina takes {', '.join(f'{key}=' for key in MARKER_KEYS)} and not {wrong[0]!r}", pytrace=False)
+        said: dict[str, Any] = {"settings": {}}
+        for words in [*(marker.kwargs for marker in reversed(markers)), arguments]:
+            given = {key: value for key, value in words.items() if value is not None}
+            if "schema" in given or "sql" in given:
+                said |= {"schema": (), "sql": ""}
+            said |= given | {"settings": {**said["settings"], **given.get("settings", {})}}
+        return said
+
+    def _find(self, path: AnyPath, what: str) -> Path:
+        __tracebackhide__ = True
+        places = list(dict.fromkeys(base / path for base in (self._item.path.parent, self._item.config.rootpath)))
+        if found := next(filter(os.path.exists, places), None):
+            return found
+        pytest.fail(f"there is no {what} {' and no '.join(map(str, places))}", pytrace=False)

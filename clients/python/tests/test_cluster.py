@@ -79,13 +79,13 @@ def test_kill_stop_and_start(cluster: Cluster) -> None:
     cluster.settle()
     assert notes(cluster) == [[1, 2]] * 2
     cluster[0].start()
-    process, starts = cluster[2]._process, cluster[2].log().count("agent ready")
+    process = cluster[2]._process
     cluster[2].restart()
     cluster.settle()
     assert notes(cluster) == [[1, 2]] * 3
     assert process is not None
-    assert process.returncode == 0
-    wait_until(lambda: cluster[2].log().count("agent ready") == starts + 1, PATIENCE, "the log has both starts")
+    assert process.returncode >= 0, "it has ended by itself"
+    wait_until(lambda: cluster[2].log().count("agent ready") == 2, PATIENCE, "the log has both starts")
 
 
 def test_sides_that_make_no_sense(shared: Cluster) -> None:

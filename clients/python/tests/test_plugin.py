@@ -29,6 +29,12 @@ def table(name: str) -> str:
     return f"CREATE TABLE {name} (id INTEGER NOT NULL PRIMARY KEY);"
 
 
+def message(problem: ElementTree.Element) -> str:
+    """Without the source of the test. The attribute of that name is cut short."""
+    text = problem.text or problem.attrib["message"]
+    return "\n".join(re.findall("(?m)^E +(.*)", text)) or text
+
+
 @dataclass
 class Case:
     problem: str
@@ -59,7 +65,7 @@ class Suite:
         print(self.output)
         return {
             case.attrib["name"].removeprefix("test_"): Case(
-                "".join(each.attrib["message"] for each in case if each.tag in ("failure", "error")),
+                "".join(message(each) for each in case if each.tag in ("failure", "error")),
                 {each.attrib["name"]: each.attrib["value"] for each in case.iter("property")},
             )
             for case in ElementTree.parse(self.folder / "junit.xml").iter("testcase")

@@ -4,7 +4,12 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 from typing import NamedTuple
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+import tutorial
 
 
 class Program(NamedTuple):
@@ -30,6 +35,7 @@ let package = Package(
     dependencies: [.package(url: "{url}", revision: "{revision}")],
     targets: [
 {targets}
+        .testTarget(name: "ShopTests", dependencies: [.product(name: "PatinaSim", package: "patina")]),
     ])
 """
 TARGET = '        .executableTarget(name: "{0.name}", dependencies: [.product(name: "{0.library}", package: "patina")]),'
@@ -48,12 +54,16 @@ def _write(root: pathlib.Path, folder: pathlib.Path) -> None:
         source = folder / "Sources" / program.name / "main.swift"
         source.parent.mkdir(parents=True, exist_ok=True)
         source.write_text(next(block for block in blocks if f"import {program.library}\n" in block))
+    (test,) = (text for language, text in tutorial.blocks(root) if language == "swift")
+    (folder / "Tests/ShopTests").mkdir(parents=True, exist_ok=True)
+    (folder / "Tests/ShopTests/ShopTests.swift").write_text(test)
+    tutorial.write_files(root, folder)
 
 
 def faults(root: pathlib.Path, folder: pathlib.Path) -> list[str]:
-    """Builds the package in `folder` against the last commit of `root`, and runs its programs. Empty when all is well."""
+    """Builds the package in `folder` against the last commit of `root`, and runs its programs and its test. Empty when all is well."""
     _write(root, folder)
-    if subprocess.run(["swift", "build", "--package-path", folder], check=False).returncode:
+    if subprocess.run(["swift", "build", "--build-tests", "--package-path", folder], check=False).returncode:
         return ["it does not build"]
     found = []
     for program in PROGRAMS:
@@ -61,4 +71,7 @@ def faults(root: pathlib.Path, folder: pathlib.Path) -> list[str]:
             done = subprocess.run([folder / ".build/debug" / program.name], cwd=root, capture_output=True, text=True, check=False)
             if done.returncode or program.says not in done.stdout:
                 found.append(f"{program.name} ends with {done.returncode} and does not say '{program.says}': {done.stdout}{done.stderr}")
+    done = subprocess.run(["swift", "test", "--skip-build"], cwd=folder, capture_output=True, text=True, check=False)
+    if done.returncode or not re.search(r"stockAddsUp.* passed", done.stdout + done.stderr):
+        found.append(f"the test of {tutorial.PAGE} ends with {done.returncode} and has not passed: {done.stdout}{done.stderr}")
     return found

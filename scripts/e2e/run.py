@@ -44,6 +44,7 @@ import live  # noqa: E402
 import metrics  # noqa: E402
 import migrating  # noqa: E402
 import misfortunes  # noqa: E402
+import newcomer  # noqa: E402
 import newer_sql  # noqa: E402
 import overview  # noqa: E402
 import pages  # noqa: E402
@@ -77,6 +78,8 @@ from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
     overview, pages,
+    overview,
+    newcomer,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,

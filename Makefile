@@ -115,6 +115,10 @@ bench-clients: deps release ## Set each client library beside a bare HTTP client
 measure: deps release ## Print the figures of results/agent.md, and some others, as measured on this machine
 	python3 scripts/measure/run.py --patina $(RELEASE) $(ONLY)
 
+.PHONY: measure-guided
+measure-guided: deps release ## Count the seeds that swarms need to find mistakes, with guidance and without: results/guided.md (OPTIONS="--help")
+	python3 scripts/measure/guided.py --patina $(RELEASE) $(OPTIONS)
+
 .PHONY: test-callers
 test-callers: release ## Play Coolify, Uncloud and others that install and call `corrosion`, on three hosts each; needs root (ONLY=uncloud; ARCHIVE=file)
 	@scripts/install-dependencies.sh iproute2 openssl socat sqlite3-tools

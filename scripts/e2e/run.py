@@ -38,6 +38,7 @@ import endpoints  # noqa: E402
 import exhaustion  # noqa: E402
 import files  # noqa: E402
 import first_steps  # noqa: E402
+import guided_swarms  # noqa: E402
 import health  # noqa: E402
 import library_forms  # noqa: E402
 import live  # noqa: E402
@@ -84,6 +85,7 @@ MODULES = [
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
     metrics,
+    guided_swarms,
     tokens,
     rights,
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,

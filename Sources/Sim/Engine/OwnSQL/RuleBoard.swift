@@ -103,7 +103,7 @@ package struct RuleBoard: Sendable {
         }
         guard entries[rule].verdict?.valid == false else { return }
         entries[rule].answers = RuleAnswers(to: entry.rule, of: entry.nodes, replies: entry.replies, at: now, shown: Self.shown) {
-            try? entry.rule.rows(over: $0)
+            try? entry.rule.rows(over: $0, limit: limit)
         }
         if entry.rule.timing != .atRest { firstViolation = firstViolation ?? now }
     }

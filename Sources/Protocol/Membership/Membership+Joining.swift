@@ -30,7 +30,18 @@ extension Membership {
         } else {
             joinAttempts = 0
         }
-        outputs.append(.schedule(.announce(life: life), at: now + delay))
+        outputs.append(.schedule(.announce(life: announceLife), at: now + delay))
+    }
+
+    /// Tells the timer of announcements that counts from stale ones.
+    var announceLife: UInt64 { life + hastenings }
+
+    /// A copy of this node has answered: it will soon be somebody whom this one can join, so the long pauses begin anew with short ones.
+    mutating func hastenJoining(now: Instant, into outputs: inout [Output]) {
+        guard members.remembered == 1, joinAttempts > 2 else { return }
+        joinAttempts = 1
+        hastenings += 1
+        outputs.append(.schedule(.announce(life: announceLife), at: now + configuration.joinRetryFloor))
     }
 
     /// Makes itself known to addresses from which it hears nothing: when alone, to a few of all that it ever heard of;

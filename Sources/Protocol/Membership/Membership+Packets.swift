@@ -18,6 +18,7 @@ extension Membership {
         guard sender != identity.record.actor else {
             // An echo of our own packet says nothing new. A copy of our database, or our former life, does.
             learnAboutSelf(present, now: now, into: &outputs)
+            if packet.sender.address != identity.record.address { hastenJoining(now: now, into: &outputs) }
             // A copy that joins through this node may know nobody else who could tell it that it is one.
             if case .announce = packet.body, packet.sender.address != identity.record.address {
                 send(.gossip, to: packet.sender.address, reliably: true, introducing: true, into: &outputs)

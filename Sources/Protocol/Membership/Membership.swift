@@ -119,6 +119,8 @@ public struct Membership: ~Copyable {
     var firstInformant: ActorID?
     /// Announcements since the node last knew somebody.
     var joinAttempts = 0
+    /// How often their pauses were cut short.
+    var hastenings: UInt64 = 0
     var startedAt = Instant.zero
     /// Who has just announced itself with the address of another member, and from where.
     var misplaced: (source: Address, notice: AddressNotice)?
@@ -283,7 +285,7 @@ public struct Membership: ~Copyable {
         case .exchange(let life):
             if life == self.life { exchange(now: now, into: &outputs) }
         case .announce(let life):
-            if life == self.life { announcePeriodPassed(now: now, into: &outputs) }
+            if life == announceLife { announcePeriodPassed(now: now, into: &outputs) }
         case .forget(let life):
             if life == self.life { forget(now: now, into: &outputs) }
         }

@@ -50,6 +50,17 @@ import Testing
         #expect(same.workloads.sources[0].next != other.workloads.sources[0].next)
     }
 
+    @Test("branching: nodes that get other streams, while all else keeps its own, make another run")
+    func nodes() throws {
+        let fixed = try Sample.scenario("link.0.latency=1ms", "workload.0.to=3s")
+        let hashes = [1, 2].map { number in
+            let simulation = branched(fixed, nil)
+            for host in simulation.hosts { host.process?.node.reseed(Random(seed: UInt64(number * 10 + host.index))) }
+            return simulation.run().traceHash
+        }
+        #expect(hashes[0] != hashes[1])
+    }
+
     @Test("branching: a fault on which a check hangs keeps its times")
     func anchored() throws {
         let check = "[[check]]\neventually = \"converged\"\nafter = \"crashes.end\"\nwithin = \"3s\"\n"

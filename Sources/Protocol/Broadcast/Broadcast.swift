@@ -59,7 +59,7 @@ public struct Broadcast: ~Copyable {
     let envelope: Envelope
     let configuration: BroadcastConfiguration
     let limits: Limits
-    private var random: Random
+    var random: Random
     var chaos: Chaos
     private(set) var cache: PayloadCache
     var missing: MissingChunks

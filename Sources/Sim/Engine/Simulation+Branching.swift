@@ -18,6 +18,7 @@ extension Simulation {
         for host in hosts {
             let own = root.fork("host", UInt64(host.index))
             host.reseed(own)
+            host.process?.node.reseed(own.fork("running node"))
             host.process?.store?.chaos = Chaos(scenario.chaos.configuration, random: own.fork("store"))
             // By their numbers, which are the same in every process.
             for place in host.sessions.values.map(\.session).sorted() { sessions[place].random = own.fork("session", UInt64(place)) }

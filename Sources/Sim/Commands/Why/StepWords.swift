@@ -65,7 +65,9 @@ struct StepWords {
         switch happening {
         case .faultStarts(let occurrence): words(strike: occurrence, "began")
         case .faultEnds(let occurrence): words(strike: occurrence, "ended")
-        case .transactionArrives: "a client came with a transaction"
+        case .transactionArrives(let source): words(arrivalOf: source)
+        case .clientWrites(let transaction, let answer):
+            "a client that had read sent node:\(transaction.node) \(words(of: filled(transaction, after: answer)))"
         default: simulation.line(happening)
         }
     }
@@ -105,9 +107,27 @@ struct StepWords {
         return Self.list(commit.transactions.map(words(of:))) + (isOwn && !commit.versions.isEmpty ? "" : outcome)
     }
 
+    private func words(arrivalOf source: Int) -> String {
+        var workloads = simulation.workloads
+        let transaction = workloads.take(source: source)
+        guard transaction.schema == nil else { return "a workload changed the schema" }
+        return "a client came to node:\(transaction.node) with \(words(of: filled(transaction, after: nil)))"
+            + circumstances(of: transaction.node)
+    }
+
+    /// With the statements that its client would send now.
+    private func filled(_ transaction: PlannedTransaction, after answer: QueryAnswer?) -> PlannedTransaction {
+        var filled = transaction
+        let moment = OwnTransaction.Moment(wall: simulation.hosts[transaction.node].wall.nanoseconds, now: simulation.now)
+        if let client = transaction.own { filled.statements = client.statements(at: moment, after: answer) }
+        return filled
+    }
+
     private func words(of transaction: PlannedTransaction) -> String {
         if let client = transaction.own {
-            let parameters = client.workload.parameters(of: transaction.statements).map { "\($0.name) = \(Self.words($0.value))" }
+            let parameters = client.workload.parameters(of: transaction.statements).filter { $0.value != .null }.map {
+                "\($0.name) = \(Self.words($0.value))"
+            }
             return "workload.\(client.index) \"\(Self.cut(client.workload.text, Self.statementLength))\""
                 + (parameters.isEmpty ? "" : " with \(parameters.joined(separator: ", "))")
         }

@@ -127,6 +127,10 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (up to 8 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
+.PHONY: measure-why
+measure-why: release ## Ask `patina sim why` about every mutant, and print the tables of results/why.md (ONLY="cell-dropped foreign-hand")
+	python3 scripts/measure/why.py --patina $(RELEASE) $(ONLY)
+
 test-subscriptions: deps release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")
 	python3 scripts/soak/subscriptions.py --patina $(RELEASE) $(OPTIONS)
 

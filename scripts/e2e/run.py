@@ -36,6 +36,7 @@ import database  # noqa: E402
 import development  # noqa: E402
 import endpoints  # noqa: E402
 import exhaustion  # noqa: E402
+import explanations  # noqa: E402
 import files  # noqa: E402
 import first_steps  # noqa: E402
 import guided_swarms  # noqa: E402
@@ -91,6 +92,7 @@ MODULES = [
     pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
     copies,
     library_forms,
+    explanations,
     copies, troubles,
 ]
 # Their tests run one after the other.

@@ -31,7 +31,7 @@ struct FirstFlaw {
         return nil
     }
 
-    /// When a node began to differ from its store, or its rows from its versions: the first such step from `start` on, else the last before.
+    /// When a node began to differ from its store, or its rows from its versions: the first time from `start` on, else the last before.
     static func find(from start: Int, in run: FailingRun, _ journal: RunJournal) -> FirstFlaw? {
         let simulation = run.begin(watching: [.matchesOracle, .incarnationAscends, .noDuplicateApply])
         var ofNodes = [FirstFlaw?](repeating: nil, count: simulation.hosts.count)

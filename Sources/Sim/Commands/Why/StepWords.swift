@@ -56,7 +56,7 @@ struct StepWords {
         case .storeFinishes(_, _, .apply(let chunks, _), _):
             "node:\(node) merged \(chunks.isEmpty ? "word that some versions are empty" : versions(of: chunks))"
         case .storeFinishes(_, _, .read(let request), _):
-            "node:\(node) asked its store \(request.audit != nil ? "for an audit" : request.copy != nil ? "for a copy" : "what to send in a sync")"
+            "node:\(node) read its store for \(request.audit != nil ? "an audit" : request.copy != nil ? "a copy" : "a peer that syncs")"
         default: simulation.line(happening).replacing("node \(node)", with: "node:\(node)")
         }
     }

@@ -1,0 +1,55 @@
+"""`patina sim why`: the events that it names, its files, and what it says when there is nothing to explain."""
+
+import json
+import subprocess
+from typing import Any
+
+from harness import Workspace, check, check_equal, run
+
+MEETING = "scenarios/mistakes/partial-objects.toml"
+
+
+def why(workspace: Workspace, *arguments: object, expect: int = 0) -> subprocess.CompletedProcess[str]:
+    return run([workspace.patina, "sim", "why", *arguments], cwd=workspace.root, expect=expect, timeout=300)
+
+
+def having(answer: dict[str, Any], kind: str) -> dict[str, Any]:
+    """The first candidate with a finding of this kind."""
+    found = [each for each in answer["candidates"] if any(finding["kind"] == kind for finding in each["findings"])]
+    check(found, f"no event is said to be '{kind}': {answer['candidates']}")
+    return found[0]
+
+
+def test_two_transactions(workspace: Workspace) -> None:
+    """Of a failure that is certain from the start, both transactions are named and the merge that shows it, with any number of jobs."""
+    out = workspace.directory / "why"
+    text = why(workspace, MEETING, "--seed", "1", "--jobs", "1", "--out", out).stdout
+    answer = json.loads(why(workspace, MEETING, "--seed", "1", "--jobs", "3", "--json").stdout)
+    check_equal(json.loads((out / "why.json").read_text()), answer, "the answer with one job and with three")
+    check(answer["certain_from_start"], f"the scenario fails with every seed: {answer['open']}")
+    decided, needed, shows = having(answer, "decided"), having(answer, "needed"), having(answer, "shows")
+    check_equal({decided["node"], needed["node"]}, {0, 1}, "the nodes that move the meeting")
+    for each in (decided, needed):
+        check("UPDATE meetings" in each["event"] and "cut off" in each["event"], each["event"])
+    check("merged" in shows["event"] and shows["seconds"] > 3.5, f"it shows before the cut has healed: {shows}")
+    page = (out / "why.html").read_text()
+    check("<svg" in page and "UPDATE meetings" in page and "<script" not in page, "the page lacks its chart or its events")
+    check(decided["event"] in text and "if all stays calm" in text, text)
+
+
+def test_mutant(workspace: Workspace) -> None:
+    """The first event that is named is one in which the mutant did something, and the one before is not."""
+    options = ["scenarios/negative/acked-write.toml", "--seed", "1", "--mutant", "ack-without-commit"]
+    step = json.loads(why(workspace, *options, "--json").stdout)["candidates"][0]["step"]
+    check_equal(why(workspace, *options, "--misdeeds", f"{step - 1},{step}").stdout.split(), ["false", "true"], "misdeeds")
+
+
+def test_nothing_to_explain(workspace: Workspace) -> None:
+    """A run that holds, a check that does not fail and a budget that is too small are told, with what to do."""
+    for arguments, words in (
+        (["scenarios/mistakes/partial-objects-repaired.toml"], "patina sim swarm"),
+        ([MEETING, "--check", "nothing like it"], "a meeting begins before it ends"),
+        ([MEETING, "--budget", "100"], "--budget"),
+    ):
+        said = why(workspace, *arguments, expect=2).stderr
+        check(words in said, f"{arguments}: {said}")

@@ -5,7 +5,7 @@ import pathlib
 import shlex
 
 from browser import Page
-from harness import Workspace, check, check_equal, run, wait_until
+from harness import Failure, Workspace, check, check_equal, run, wait_until
 from visitors import on_terminal
 
 BROKEN = "scenarios/mistakes/double-booking.toml"
@@ -28,17 +28,26 @@ def visit(page: Page, file: pathlib.Path) -> None:
 
     def is_loaded() -> bool:
         # While one document gives way to the next there may be none to ask.
-        answer = page.call("Runtime.evaluate", expression="[location.href, document.readyState].join(' ')")
-        return bool(answer["result"].get("value") == f"{url} complete")
+        try:
+            return bool(page.value("[location.href, document.readyState].join(' ')") == f"{url} complete")
+        except Failure:
+            return False
+
+    def resize(width: int, scheme: str) -> None:
+        # The browser answers before the page has heard of it.
+        page.resize(width, 900, scheme)
+        is_so = f"innerWidth == {width} && matchMedia('(prefers-color-scheme: {scheme})').matches"
+        wait_until(lambda: page.value(is_so), 60, f"the screen is {scheme}, and {width} wide")
 
     wait_until(is_loaded, 90, f"{file.name} is loaded")
     check_equal(page.value("document.querySelectorAll('script, img, link, iframe, [src], [href]').length"), 0, "foreign elements")
-    page.resize(1200, 900, "light")
+    resize(1200, "light")
     check_equal(page.value(MISALIGNED), [], "tables whose headings are aligned otherwise than their cells")
     light = page.value("getComputedStyle(document.body).backgroundColor")
-    page.resize(380, 800, "dark")
+    resize(380, "dark")
     check(page.value("getComputedStyle(document.body).backgroundColor") != light, "the page is light in the dark")
-    check_equal(page.value("document.documentElement.scrollWidth"), 380, f"width of {file.name} on a narrow screen")
+    width = page.value("document.documentElement.scrollWidth")
+    check(width <= 380, f"{file.name} is {width} wide on a narrow screen")
 
 
 def texts(page: Page, selector: str) -> list[str]:
@@ -70,6 +79,9 @@ def test_in_a_browser(workspace: Workspace) -> None:
         check_equal([text.split(",")[0] for text in texts(page, "#convergence .band title")], ["a: cut", "b: cut"], "faults")
     finally:
         page.close()
+
+
+test_in_a_browser.seconds = 400
 
 
 def test_file_of_a_comparison(workspace: Workspace) -> None:

@@ -32,6 +32,9 @@ import Testing
         #expect(abs(tail.ratio - 1.2) < 1e-9 && tail.isClose && tail.interval.contains(tail.ratio))
         let surer = try #require(try Comparison(side(step: 100, each: 200), side(step: 150, corrected: 120, each: 200)).ratios.last)
         #expect(surer.interval.lowerBound > tail.interval.lowerBound)
+        // A hundred writes say where the median is, and not where the tail ends.
+        #expect(comparison.ratios.map(\.hasFewWrites) == [false, true] && !surer.hasFewWrites)
+        #expect(comparison.ratioCells.last?[4].hasSuffix("few writes") == true)
         #expect(try Comparison(side(step: 100), side(step: 130)).ratios.map(\.isClose) == [false, false])
         #expect(try Comparison(side(step: 130), side(step: 100)).ratios.map(\.isClose) == [false, false])
         #expect(try JSONDocument.parse(comparison.json).required("ratios").elements().last?.required("ratio").number() == 1.2)

@@ -15,6 +15,8 @@ extension Comparison {
         public var rightAsMeasured: Double
         /// The middle 95% of the ratios that other writes, and other runs where there are several, would give.
         public var interval: ClosedRange<Double>
+        /// A side has so few writes that the percentile may well lie beyond the slowest of them, and the true interval is wider.
+        public var hasFewWrites: Bool
 
         public var ratio: Double { right / left }
         /// True when neither side is more than a quarter above the other: 0.8 to 1.25.
@@ -43,7 +45,8 @@ extension Comparison {
         }
         return RatioRow(
             name: name, percentile: percentile, left: first.value, right: second.value, leftAsMeasured: first.measured,
-            rightAsMeasured: second.measured, interval: min(low, ofRuns?.lowerBound ?? low)...max(high, ofRuns?.upperBound ?? high))
+            rightAsMeasured: second.measured, interval: min(low, ofRuns?.lowerBound ?? low)...max(high, ofRuns?.upperBound ?? high),
+            hasFewWrites: left.hasFewWrites(for: share) || right.hasFewWrites(for: share))
     }
 }
 
@@ -71,12 +74,17 @@ private struct PooledLatencies {
     /// A percentile, and between which two it lies with 95%: so far do the ranks of that many draws scatter. Nil when there is nothing.
     func estimate(_ share: Double) -> (value: Double, low: Double, high: Double, measured: Double)? {
         guard let value = Self.value(share, corrected) else { return nil }
-        let scatter = 1.96 * (share * (1 - share) / writes).squareRoot()
+        let scatter = self.scatter(of: share)
         return (
             value, Self.value(share - scatter, corrected) ?? value, Self.value(share + scatter, corrected) ?? value,
             Self.value(share, measured) ?? value
         )
     }
+
+    private func scatter(of share: Double) -> Double { 1.96 * (share * (1 - share) / writes).squareRoot() }
+
+    /// For the 99th percentile: 380 or fewer.
+    func hasFewWrites(for share: Double) -> Bool { share + scatter(of: share) > 1 }
 
     func value(_ share: Double, of picked: [Int]) -> Double? { Self.value(share, DistributionDistance.pool(picked.map { runs[$0] })) }
 

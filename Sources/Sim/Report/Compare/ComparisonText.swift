@@ -34,6 +34,7 @@ extension Comparison {
                     $0.field("b_measured_ms", Self.rounded(row.rightAsMeasured))
                     $0.field("ratio", Self.rounded(row.ratio))
                     $0.field("ci95", number: Self.json(row.interval))
+                    $0.field("few_writes", row.hasFewWrites)
                     $0.field("close", row.isClose)
                 }
             }
@@ -93,11 +94,12 @@ extension Comparison {
         func time(_ value: Double, _ measured: Double) -> String {
             "\(Markup.number(value)) ms" + (value == measured ? "" : " (measured \(Markup.number(measured)))")
         }
+        func interval(_ row: RatioRow) -> String { Self.text(row.interval) + (row.hasFewWrites ? " or wider: few writes" : "") }
         return [["percentile", "a", "b", "b / a", "95%", "0.8 to 1.25"]]
             + ratios.map { row in
                 [
                     "\(row.name), p\(row.percentile)", time(row.left, row.leftAsMeasured), time(row.right, row.rightAsMeasured),
-                    Markup.number(row.ratio), Self.text(row.interval), row.isClose ? "within" : "outside",
+                    Markup.number(row.ratio), interval(row), row.isClose ? "within" : "outside",
                 ]
             }
     }

@@ -25,7 +25,7 @@ enum LiveMetrics {
             "live.faults.lateness_max_ms", "by how much the latest fault of a process missed its time", unit: .milliseconds
         ) { Double($0.faultLateness.nanoseconds / 1_000) / 1_000 },
         MetricDefinition(
-            "live.machine_busy_percent", "of all processors, by whatever; above 80 the agents wait for each other", unit: .percent
+            "live.machine_busy_percent", "of the run's processors, by whatever; above 80 the agents wait for each other", unit: .percent
         ) { $0.busyShare.map { ($0 * 1_000).rounded() / 10 } },
     ]
 }

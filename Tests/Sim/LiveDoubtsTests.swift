@@ -98,6 +98,18 @@ import Testing
         #expect(verdict.report.checks.count { $0.name.hasPrefix("metric") } == 1)
     }
 
+    @Test("live error: a bound that holds without the error of the very datagrams is in doubt, however punctual the relay mostly was")
+    func rareStalls() throws {
+        var evidence = Self.late(try Self.recorded(), by: .milliseconds(4))
+        evidence.delayError = Histogram()
+        for (bound, isInDoubt) in [(9, true), (2, false)] {
+            let check = "[[check]]\nmetric = \"propagation.undisturbed.p50_ms\"\nat_most = \(bound)\n"
+            let verdict = try Self.verdict(check, of: evidence)
+            let isSaid = verdict.shortcomings.contains { $0.contains("may have decided") }
+            #expect(!verdict.report.valid && isSaid == isInDoubt, "at most \(bound)")
+        }
+    }
+
     @Test("live error: a deadline that was missed is in doubt when the relay was once as late, unless another check fails for certain")
     func deadlines() throws {
         let evidence = try Self.recorded()

@@ -23,7 +23,7 @@ struct LiveRun: Sendable {
         let verification: [[String]?]
         /// By how much the latest fault of a process missed its time.
         let faultLateness: Duration
-        /// Share of the processors that was busy during the run, by whatever; nil where the system does not say.
+        /// Share of the run's processors that was busy during it, by whatever; nil where the system does not say.
         let busyShare: Double?
     }
 
@@ -149,27 +149,5 @@ struct LiveRun: Sendable {
             progress("\((next - zero).components.seconds) s: \(up) agents run, \(workload.results.entries.count) transactions answered")
             next = next + interval
         }
-    }
-}
-
-/// What the processors of this machine have done since it started.
-struct ProcessorTime: Sendable {
-    private let idle: UInt64
-    private let total: UInt64
-
-    /// Nil where there is no `/proc/stat`.
-    static var now: ProcessorTime? {
-        guard let text = try? Files.text("/proc/stat"), let line = text.split(separator: "\n").first else {
-            return nil
-        }
-        // user, nice, system, idle, iowait, irq, softirq, steal: what others stole from a virtual machine counts as busy.
-        let numbers = line.split(separator: " ").dropFirst().prefix(8).compactMap { UInt64($0) }
-        guard numbers.count == 8 else { return nil }
-        return ProcessorTime(idle: numbers[3] + numbers[4], total: numbers.reduce(0, +))
-    }
-
-    func busyShare(since start: ProcessorTime) -> Double? {
-        guard total > start.total else { return nil }
-        return 1 - Double(idle - start.idle) / Double(total - start.total)
     }
 }

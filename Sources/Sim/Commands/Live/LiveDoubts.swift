@@ -51,14 +51,28 @@ struct LiveDoubts {
     /// - Parameters:
     ///   - results: of the scenario's checks, then of its rules in SQL, as far as they were judged.
     ///   - others: of the twins.
-    func doubtful(_ results: [SimulationReport.CheckResult], twins others: [SimulationReport.CheckResult]) -> [Int] {
-        let parted = zip(twins, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
+    ///   - corrected: `propagation.undisturbed` without the relay's error.
+    func doubtful(_ results: [SimulationReport.CheckResult], twins others: [SimulationReport.CheckResult], corrected: Histogram) -> [Int] {
+        var parted = zip(twins, others).filter { $1.valid != results[$0.of].valid }.map(\.0.of)
+        for (place, check) in scenario.checks.enumerated() where !parted.contains(place) {
+            if let holds = Self.verdict(of: check, on: corrected), holds != results[place].valid { parted.append(place) }
+        }
         let provoked = scenario.checks.indices.filter { !results[$0].valid && mayHaveProvoked(scenario.checks[$0]) }
         let overdue = zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)).filter { rule, place in
             guard case .eventually(_, let within) = rule.timing, !results[place].valid else { return false }
             return error.maximum * Bounds.chain * Bounds.partsOfWindow > within
         }
         return (parted + provoked + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
+    }
+
+    /// Nil for a check of something else. One stall is in no percentile of the relay's error, and may be all of the tail of few writes.
+    private static func verdict(of check: Check, on corrected: Histogram) -> Bool? {
+        let figures: [Histogram.Figure] = [.p50, .p99, .max]
+        guard case .metric(let name, let atMost, let atLeast) = check, corrected.count > 0,
+            let figure = figures.first(where: { name == "propagation.undisturbed.\($0.rawValue)" })
+        else { return nil }
+        let thousandths = Int((corrected.value(of: figure) * 1_000).rounded())
+        return thousandths <= (atMost ?? Int.max) && thousandths >= (atLeast ?? 0)
     }
 
     /// True for what a node does when something is overdue, if the relay was once late by as much as a node waits.

@@ -44,7 +44,7 @@ extension LiveJudge {
             results[index].detail = "not judged: \(reason)"
         }
         results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
-        let doubtful = doubts.doubtful(results, twins: Array(twinned.dropFirst(scenario.checks.count)))
+        let doubtful = doubts.doubtful(results, twins: Array(twinned.dropFirst(scenario.checks.count)), corrected: timings.corrected)
         for index in doubtful { results[index].detail += "; the relay's delay error may have decided that" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }

@@ -77,8 +77,13 @@ def measure(patina: str, file: Path, mutant: str, guesses: int) -> Case:
     if seed is None:
         sys.exit(f"{mutant} survives {SEEDS} seeds of {file.name}")
     cpu, wall = cpu_of_children(), time.monotonic()
-    answer = json.loads(sim(patina, "why", *run(seed), "--json", "--jobs", "2").stdout)
+    done = sim(patina, "why", *run(seed), "--json", "--jobs", "2", codes=(0, 2))
     cpu, wall = cpu_of_children() - cpu, time.monotonic() - wall
+    if done.returncode == 2:
+        if "is not enough" not in done.stderr:
+            sys.exit(done.stderr)
+        return Case(file.stem, mutant, seed, None, False, "none: the run is too large for the budget", 0, False, cpu, wall, [])
+    answer = json.loads(done.stdout)
     candidates = answer["candidates"]
     draws = random.Random(f"{file.stem} {mutant}")
     steps = [each["step"] for each in candidates] + [draws.randint(1, answer["open"][-1]["step"]) for _ in range(guesses)]

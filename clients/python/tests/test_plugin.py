@@ -135,6 +135,10 @@ def test_no_seeds(patina): patina.sim("near.toml", seeds=0)
 def test_never_happens(patina): patina.sim("never.toml", seeds=2)
 def test_nothing_judged(patina): patina.sim("nothing.toml", seeds=2)
 def test_part_judged(patina): patina.sim("part.toml", seeds=2)
+def test_fails_of_a_list(patina): patina.sim("far.toml", seeds=1, fails=["every like"])
+def test_no_place(patina, monkeypatch, pytestconfig):
+    monkeypatch.setattr(pytestconfig.option, "patina_reports", "far.toml/below")
+    patina.sim("near.toml", seeds=1)
 """
 
 
@@ -152,9 +156,11 @@ def test_simulations(suite: Suite) -> None:
         "misspelt": "nodse.*nodes",
         "missing": r"no scenario \S+/tests/missing.toml and no \S+/missing.toml",
         "no_seeds": "seeds is a number above 0",
+        "fails_of_a_list": "fails is True, or a part",
+        "no_place": "no place for the reports.*--patina-reports",
         "never_happens": "in none of 2 seeds: .*malformed-input",
         "nothing_judged": "no check could be judged",
-        "part_judged": "UserWarning: part.toml holds, but with seed 1 this was not judged: .*p99",
+        "part_judged": "UserWarning: part.toml holds, but 2 of 2 seeds say nothing of .*p99",
     }.items():
         assert re.search(words, cases[name].problem), name
     assert "tests/test_it.py::test_holds: near.toml: 3 of 3 seeds" in suite.output
@@ -210,8 +216,12 @@ def test_fails(patina):
     patina.cluster(1)[0].stop()
     assert False
 
-@pytest.mark.patina(node=1)
-def test_misspelt(patina_cluster): pass
+class TestWithItsOwn:
+    @pytest.fixture
+    def patina(self): return "an address"
+
+    @pytest.mark.patina(node=1)
+    def test_misspelt(self, patina, patina_cluster): pass
 """
 
 

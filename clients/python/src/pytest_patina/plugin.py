@@ -34,8 +34,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def patina(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Testbed]:
-    """`patina.sim("deploy.toml", seeds=200)` simulates a scenario; `patina.cluster(…)` starts agents, which end with the test."""
+def _patina_testbed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Testbed]:
+    # Under a name of its own, because a suite may well have a fixture `patina` already.
     from .testbed import Testbed
 
     with closing(Testbed(request.node, tmp_path_factory)) as testbed:
@@ -43,10 +43,16 @@ def patina(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.fixture
-def patina_cluster(patina: Testbed) -> Cluster:
+def patina(_patina_testbed: Testbed) -> Testbed:
+    """`patina.sim("deploy.toml", seeds=200)` simulates a scenario; `patina.cluster(…)` starts agents, which end with the test."""
+    return _patina_testbed
+
+
+@pytest.fixture
+def patina_cluster(_patina_testbed: Testbed) -> Cluster:
     """Real agents that know each other, as the marker `patina` says: `.clients`, `.settle()`, `.partition([0])`, `[0].kill()`."""
     __tracebackhide__ = True
-    return patina.cluster()
+    return _patina_testbed.cluster()
 
 
 # The older kind of wrapper, because this is loaded by whatever pytest a suite has.

@@ -17,6 +17,7 @@ from .outcome import Failure, Outcome, SimulationFailed
 from .progress import Progress
 
 WRITTEN = ("report.html", "report.json", "metrics.json", "trace.json", "trace.digests", "scenario.toml", "swarm.json")
+WRITTEN_BY_WHY = ("why.html", "why.json")
 """What an earlier run has left, and must not be taken for this one's."""
 WITHOUT_REPORT = {"the run ends", "the process survives"}
 """A seed that fails so would do the same again in place of writing one."""
@@ -30,13 +31,13 @@ class Simulation:
     overrides: list[str]
     first: int | None
     count: int | None
-    jobs: int
+    jobs: int | None
     fails: bool | str
     folder: Path
 
     def run(self) -> Outcome:
         __tracebackhide__ = True
-        for name in WRITTEN:
+        for name in WRITTEN + WRITTEN_BY_WHY:
             (self.folder / name).unlink(missing_ok=True)
         swarm, said = self._swarm()
         if self.fails and swarm["failures"] and not any(map(self._is_expected, _failures(swarm))):
@@ -60,14 +61,14 @@ class Simulation:
             error.outcome = outcome
             raise error
         if not failure:
-            for line in _unjudged(run):
-                warnings.warn(f"{self.file.name} holds, but with seed {seed} this was not judged: {line}", stacklevel=3)
+            for line in _unjudged(swarm):
+                warnings.warn(f"{self.file.name} holds, but {line}", stacklevel=3)
         return outcome
 
     def _swarm(self, *more: str) -> tuple[dict[str, Any], str]:
         __tracebackhide__ = True
-        arguments = [str(self.file), *self._sets(), "--jobs", str(self.jobs), *more]
-        for option, value in (("--from", self.first), ("--seeds", self.count)):
+        arguments = [str(self.file), *self._sets(), *more]
+        for option, value in (("--from", self.first), ("--seeds", self.count), ("--jobs", self.jobs)):
             arguments += [] if value is None else [option, str(value)]
         return self._ask("swarm", arguments)
 
@@ -100,8 +101,8 @@ class Simulation:
         if not swarm["covered"] and self.item.config.getoption("patina_seed") is None:
             missed = ", ".join(each["check"] for each in swarm["coverage"] if not each["seeds"])
             return [f"{name} wants this to happen, and it does in none of {outcome.runs} seeds: {missed}"]
-        if len(unjudged := _unjudged(run)) == len(run["checks"]):
-            return [f"{name} shows nothing: with seed {swarm['from']} no check could be judged", *(f"  {line}" for line in unjudged)]
+        if not run["checks"] or swarm.get("runs_unjudged") == outcome.runs:
+            return [f"{name} shows nothing: no check could be judged with any seed", *(f"  {line}" for line in _unjudged(swarm))]
         return []
 
     def _commands(self, seed: int, outcome: Outcome) -> list[str]:
@@ -129,6 +130,10 @@ def _failures(swarm: dict[str, Any]) -> list[Failure]:
     return [Failure(each["seed"], {check["name"]: check["detail"] for check in each["checks"]}) for each in swarm["failures"]]
 
 
-def _unjudged(run: dict[str, Any]) -> list[str]:
-    """A swarm counts these as held."""
-    return [f"{check['name']}: {check['detail']}" for check in run["checks"] if check["valid"] is None]
+def _unjudged(swarm: dict[str, Any]) -> list[str]:
+    """Those of half the seeds or more: where faults are drawn, a few runs that do not come to rest are usual."""
+    return [
+        f"{each['seeds']} of {swarm['runs']} seeds say nothing of {each['check']}; seed {each['seed']}: {each['detail']}"
+        for each in swarm.get("unjudged", [])
+        if 2 * each["seeds"] >= swarm["runs"]
+    ]

@@ -53,16 +53,20 @@ class Testbed:
             first, count = seed, 1
         elif (wanted := config.getoption("patina_seeds")) is not None:
             count = wanted
-        if count is not None and (not isinstance(count, int) or count < 1):
+        if count is not None and (type(count) is not int or count < 1):
             raise ValueError(f"seeds is a number above 0, or a range that is not empty, and not {count!r}")
-        if fails == "":
+        if fails == "" or not isinstance(fails, bool | str):
             raise ValueError("fails is True, or a part of the name of a check")
-        if jobs is None:
-            jobs = max(1, len(os.sched_getaffinity(0)) // getattr(config, "workerinput", {}).get("workercount", 1))
+        if jobs is None and (workers := getattr(config, "workerinput", {}).get("workercount")):
+            jobs = max(1, len(os.sched_getaffinity(0)) // workers)
         sets = [f"{path}={str(value).lower() if isinstance(value, bool) else value}" for path, value in (overrides or {}).items()]
         executable, file = options.executable(config), self._find(scenario, "scenario")
         self._names[file.stem] += 1
-        folder = artefacts.folder(self._item, file.stem if self._names[file.stem] == 1 else f"{file.stem}.{self._names[file.stem]}")
+        try:
+            folder = artefacts.folder(self._item, file.stem if self._names[file.stem] == 1 else f"{file.stem}.{self._names[file.stem]}")
+        except OSError as error:
+            advice = "Name another folder with --patina-reports=FOLDER, or with patina_reports in the ini file"
+            raise pytest.fail.Exception(f"there is no place for the reports: {error}. {advice}", pytrace=False) from None
         return Simulation(self._item, executable, file, sets, first, count, jobs, fails, folder).run()
 
     def cluster(

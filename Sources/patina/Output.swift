@@ -70,8 +70,3 @@ enum Output {
         return true
     }
 }
-
-extension Environment {
-    /// Processors that are switched on; at least 1.
-    static var processors: Int { max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) }
-}

@@ -155,6 +155,7 @@ enum SwarmSummary {
             }
         }
         guard report.valid, report.isCovered else { throw ExitCode(1) }
+        if report.runs > 0, report.runsUnjudged == report.runs { throw Failure("no check could be judged with any seed", code: 2) }
     }
 
     private static func lines(_ report: SwarmReport) -> [String] {
@@ -171,6 +172,9 @@ enum SwarmSummary {
             var table = TextTable(columns: [("chaos point", .left), ("on in seeds", .right), ("struck in", .right), ("strikes", .right)])
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
+        }
+        for each in report.unjudged {
+            lines.append("\(each.seeds) of \(report.runs) seeds say nothing of \(each.check); seed \(each.seed): \(each.detail)")
         }
         for failure in report.failures.prefix(failuresShown) {
             for check in failure.checks { lines.append("seed \(failure.seed): \(check.name): \(check.detail)") }

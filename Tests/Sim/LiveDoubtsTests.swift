@@ -122,6 +122,21 @@ import Testing
         #expect(try Self.verdict(certain, of: evidence, once: .seconds(2)).shortcomings == [])
     }
 
+    @Test("live error: a deadline that ends with the run is in doubt when the relay may have taken a tenth of its time")
+    func lastDeadline() throws {
+        let check = "[[check]]\neventually = \"members-agree\"\nafter = \"13s\"\nwithin = \"1s\"\n"
+        let scenario = try Self.scenario(check)
+        let faults = Simulation(scenario: scenario, seed: 1).faults
+        let missed = SimulationReport.CheckResult(name: "it", valid: false, detail: "")
+        let held = SimulationReport.CheckResult(name: "other", valid: true, detail: "")
+        for (late, doubtful) in [(1, [Int]()), (40, [1])] {
+            var error = Histogram()
+            error.record(.milliseconds(late))
+            let doubts = LiveDoubts(scenario: scenario, faults: faults, error: error)
+            #expect(doubts.doubtful([held, missed], twins: [missed], corrected: Histogram()) == doubtful)
+        }
+    }
+
     @Test("live error: a suspicion is in doubt when the relay was once as late as a probe is waited for")
     func suspicions() throws {
         let evidence = try Self.recorded()

@@ -93,6 +93,22 @@ private func temporaryFile(_ text: String) throws -> String {
         #expect(throws: JSONFailure.self) { try SwarmReport.merge([]) }
     }
 
+    @Test("swarm: checks that were not judged are counted, with the lowest seed, also over shards")
+    func unjudged() throws {
+        let check = "[[check]]\nmetric = \"propagation.p99_ms\"\nat_most = 5\n"
+        let idle = "format = 1\nname = \"idle\"\nabout = \"No write.\"\n[run]\nduration = \"1s\"\n[topology]\nnodes = 2\n" + check
+        for (text, runsUnjudged) in [(idle, UInt64(3)), (idle + "[[check]]\nnever = \"malformed-input\"\n", 0)] {
+            var command = SwarmCommand(file: try temporaryFile(text), count: 3, jobs: 1)
+            let parts = try [UInt64(2), 1].map { number in
+                command.shard = (number, 2)
+                return try SwarmReport(json: try command.run { _ in }.json)
+            }
+            let report = try SwarmReport.merge(parts)
+            #expect(report.valid && report.runsUnjudged == runsUnjudged)
+            #expect(report.unjudged.map { [$0.seeds, $0.seed] } == [[3, 1]])
+        }
+    }
+
     @Test("swarm: stops at the first failure, or goes on; a failure names its check and its line runs it again")
     func failures() throws {
         let file = try temporaryFile(Sample.text + "[[check]]\nmetric = \"propagation.p50_ms\"\nat_most = 0.001\n" + swarm)

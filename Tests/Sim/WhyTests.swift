@@ -25,6 +25,35 @@ import Testing
         #expect([lost - 1, lost, kept].map(truth.happened) == [false, true, false])
     }
 
+    @Test("why: futures that are given up are counted, and the explanation says so")
+    func givenUp() throws {
+        let run = FailingRun(scenario: try Sample.scenario(), seed: 1, mutant: .acknowledgedWithoutCommit)
+        let pool = FuturePool(run: run, file: "sample.toml", worker: nil, jobs: 1)
+        let explorer = Explorer(journal: RunJournal(run, check: nil), check: "", witness: nil, pool: pool, workOfRun: 1, budget: 1) { _ in }
+        #expect(try explorer.failures([(.open, 0, 0), (.open, 0, 1)]) == [false, false])
+        let points = [Explanation.Point(step: 0, at: .zero)]
+        let explanation = Explanation(
+            scenario: "", seed: 1, check: "", objection: "", witness: nil, candidates: [], open: points, calm: points, faults: [],
+            cost: explorer.cost, reproduction: "")
+        #expect(explanation.lines.contains { $0.contains("2 of them cost far more than the run") })
+        #expect(explanation.json.contains("\"futures_given_up\": 2"))
+    }
+
+    @Test("why: a commit that ends its process is not said to be of all that waited")
+    func fatalCommit() throws {
+        let fault = "[[fault]]\nkind = \"disk-error\"\nselect = \"node:0\"\nat = \"2070ms\"\nfor = \"100ms\"\n"
+        let scenario = try Sample.scenario(
+            "run.duration=3s", "run.drain=700ms", "fault.0.at=1s", "fault.0.for=1ms", "workload.0.at=node:0", "workload.0.rate=1000/s",
+            "node.disk.write=20ms", adding: fault)
+        let run = FailingRun(scenario: scenario, seed: 1, mutant: nil)
+        let journal = RunJournal(run, check: nil)
+        let commit = try #require(journal.commits.first { $0.endsProcess })
+        #expect(journal.commits.contains { $0.transactions.count > 1 })
+        var words = StepWords(run, journal)
+        let text = words.words(at: commit.step)
+        #expect(text.hasPrefix("node:0 began a commit with a write") && text.contains("was down") && !text.contains("more"), "\(text)")
+    }
+
     @Test("why: a witness is the first row or its first column, and is not found in a longer value")
     func witness() throws {
         let objection = "at 2s node:1 finds what must not be, 2 rows: (seat = 1, n = 2), (seat = 3, n = 2)"
@@ -41,7 +70,7 @@ import Testing
         let future = Future(kind: .omitting, steps: 7, number: 3, until: .zero + .seconds(2), check: "a \"b\"\nc", workMaximum: 9)
         #expect(!future.line.contains("\n"))
         #expect(try Future(line: future.line) == future)
-        for outcome in [Future.Outcome(work: 4), Future.Outcome(objection: "x\n\\", work: 5)] {
+        for outcome in [Future.Outcome(work: 4, isGivenUp: true), Future.Outcome(objection: "x\n\\", work: 5)] {
             #expect(try Future.Outcome(line: outcome.line) == outcome)
         }
         #expect(throws: JSONFailure.self) { try Future(line: "[\"calm\"]") }

@@ -1,7 +1,13 @@
 """`patina sim why`: the events that it names, its files, and what it says when there is nothing to explain."""
 
+import contextlib
 import json
+import os
+import re
+import shutil
+import signal
 import subprocess
+from pathlib import Path
 from typing import Any
 
 from harness import Workspace, check, check_equal, run
@@ -53,3 +59,41 @@ def test_nothing_to_explain(workspace: Workspace) -> None:
     ):
         said = why(workspace, *arguments, expect=2).stderr
         check(words in said, f"{arguments}: {said}")
+
+
+def test_awkward_paths(workspace: Workspace) -> None:
+    """A name with a dash and a space, the folder of a run, a folder that is not there yet, and a scenario that is no file."""
+
+    def sim(*arguments: object, expect: int) -> str:
+        done = run([workspace.patina, "sim", *arguments], cwd=workspace.directory, expect=expect, timeout=300)
+        return done.stdout + done.stderr
+
+    shutil.copy(workspace.root / MEETING, workspace.directory / "-a b.toml")
+    other = ["--check", "nothing like it"]
+    for said, words in (
+        (sim("swarm", "--seeds", "1", "--out", "out", "--", "-a b.toml", expect=1), "sim run './-a b.toml' --seed 1"),
+        (sim("why", *other, "--", "-a b.toml", expect=2), "these do"),
+        (sim("why", "out/seed-1", *other, expect=2), "these do"),
+        (sim("shrink", "out/seed-1", "--runs", "1", "--out", "new/small.toml", expect=0), "sim run new/small.toml"),
+        (sim("why", "/dev/stdin", expect=2), "write it to a file"),
+        (sim("swarm", "/dev/stdin", expect=2), "write it to a file"),
+    ):
+        check(words in said and "process survives" not in said, f"{words}: {said}")
+    (workspace.directory / "out/seed-1/report.json").write_text('{"seed": 1, "trace_hash": null, "shortcomings": []}')
+    check("this is a live run" in sim("replay", "out/seed-1", expect=2), "the folder of a live run")
+
+
+def test_jobs_by_default(workspace: Workspace) -> None:
+    """On one processor of several there is one worker."""
+    command = ["taskset", "-c", str(min(os.sched_getaffinity(0))), workspace.patina, "sim", "swarm", MEETING, "--keep-going"]
+    with subprocess.Popen([*command, "--seeds", "1000000"], cwd=workspace.root, stderr=subprocess.PIPE, start_new_session=True) as swarm:
+        try:
+            # All workers are started before the first result is told.
+            check(swarm.stderr is not None and b"seeds" in swarm.stderr.readline(), "the swarm has not begun")
+            parents = []
+            for status in Path("/proc").glob("[0-9]*/status"):
+                with contextlib.suppress(OSError):
+                    parents += re.findall(rb"PPid:\s+(\d+)", status.read_bytes())
+            check_equal(parents.count(b"%d" % swarm.pid), 1, "workers")
+        finally:
+            os.killpg(swarm.pid, signal.SIGKILL)

@@ -56,7 +56,12 @@ public enum SimulationCommand {
 
     /// The command line that runs the same thing again.
     public static func reproduction(file: String, seed: UInt64, overrides: [String] = [], draws: Bool = false) -> String {
-        let words = ["patina", "sim", "run", file, "--seed", "\(seed)"] + (draws ? ["--swarm"] : []) + overrides.flatMap { ["--set", $0] }
+        line("run", file: file, options: ["--seed", "\(seed)"] + (draws ? ["--swarm"] : []) + overrides.flatMap { ["--set", $0] })
+    }
+
+    /// A command of the simulator, to be pasted into a shell.
+    static func line(_ verb: String, file: String, options: [String]) -> String {
+        let words = ["patina", "sim", verb, file.hasPrefix("-") ? "./\(file)" : file] + options
         return words.map(quoteForShell).joined(separator: " ")
     }
 
@@ -92,6 +97,7 @@ public enum SimulationCommand {
         } catch {
             throw ScenarioError(file: directory, line: nil, message: "the directory cannot be made: \(error.reason)")
         }
+        try Places.requireWritable(directory)
     }
 
     static func write(_ text: String, to path: String) throws(ScenarioError) { try write(Array(text.utf8), to: path) }

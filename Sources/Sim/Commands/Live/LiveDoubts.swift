@@ -15,18 +15,20 @@ struct LiveDoubts {
         /// The median as measured may be so many times what it is without the relay's error, or so many milliseconds more.
         static let factor = 1.25
         static let negligibleMilliseconds = 1.0
-        /// A rule in SQL that did not come true in time is in doubt when the relay may have taken one of so many parts of that time.
+        /// A missed deadline that no twin can put to the test is in doubt when the relay may have taken one of so many parts of its time.
         static let partsOfWindow = 10
     }
 
     private let scenario: Scenario
+    private let faults: FaultPlan
     private let error: Histogram
     /// Each with the place of the check that it is the twin of.
     let twins: [(of: Int, check: Check)]
 
     /// - Parameter error: the relay's.
-    init(scenario: Scenario, error: Histogram) {
+    init(scenario: Scenario, faults: FaultPlan, error: Histogram) {
         self.scenario = scenario
+        self.faults = faults
         self.error = error
         twins =
             error.count == 0
@@ -59,10 +61,25 @@ struct LiveDoubts {
         }
         let provoked = scenario.checks.indices.filter { !results[$0].valid && mayHaveProvoked(scenario.checks[$0]) }
         let overdue = zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)).filter { rule, place in
-            guard case .eventually(_, let within) = rule.timing, !results[place].valid else { return false }
-            return error.maximum * Bounds.chain * Bounds.partsOfWindow > within
+            guard case .eventually(let after, let within) = rule.timing, !results[place].valid else { return false }
+            return rest(after: after).map { mayHaveUsedUp(min(within, $0)) } ?? false
         }
-        return (parted + provoked + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
+        let cutShort = scenario.checks.indices.filter { !results[$0].valid && !parted.contains($0) && isCutShort(scenario.checks[$0]) }
+        return (parted + provoked + cutShort + overdue.map(\.1)).filter { results[$0].isJudged }.sorted()
+    }
+
+    /// From a point in time to the end of the run; nil when it does not come.
+    private func rest(after anchor: TimeAnchor) -> Duration? {
+        faults.time(of: anchor).map { (Instant.zero + scenario.duration) - max(Instant.zero, $0) }
+    }
+
+    private func mayHaveUsedUp(_ window: Duration) -> Bool { error.maximum * Bounds.chain * Bounds.partsOfWindow > window }
+
+    /// True for a deadline whose twin the end of the run leaves no more time, if the relay may have decided it.
+    private func isCutShort(_ check: Check) -> Bool {
+        if case .only(let inner, _) = check { return isCutShort(inner) }
+        guard case .eventually(_, let after, let within) = check, let left = rest(after: after) else { return false }
+        return within + error.maximum * Bounds.chain > left && mayHaveUsedUp(min(within, left))
     }
 
     /// Nil for a check of something else. One stall is in no percentile of the relay's error, and may be all of the tail of few writes.

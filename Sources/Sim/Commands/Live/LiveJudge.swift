@@ -52,7 +52,7 @@ package final class LiveJudge: ClusterView {
         let end = Instant.zero + scenario.duration
         agents = (0..<scenario.topology.nodes).map(RecordedAgent.init)
         timings = LiveTimings(passes: evidence.passes)
-        doubts = LiveDoubts(scenario: scenario, error: evidence.delayError)
+        doubts = LiveDoubts(scenario: scenario, faults: evidence.faults, error: evidence.delayError)
         var twinned = scenario
         twinned.checks += doubts.twins.map(\.check)
         referee = Referee(scenario: twinned, faults: evidence.faults)

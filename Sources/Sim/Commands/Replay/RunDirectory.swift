@@ -23,17 +23,21 @@ struct RunDirectory {
 
     private static func report(of path: String) throws(ScenarioError) -> (seed: UInt64, traceHash: String, hash: String) {
         let file = "\(path)/report.json"
+        let seed: UInt64
         do {
             let document = try JSONDocument.parse(try FileAccess.read(file))
-            return (
-                try document.required("seed").whole(), try document.required("trace_hash").string(),
-                try document.required("scenario_hash").string()
-            )
+            seed = try document.required("seed").whole()
+            // Only the report of a live run has these.
+            if document["shortcomings"] == nil {
+                return (seed, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
+            }
         } catch let failure as FileAccess.Failure {
             throw ScenarioError(file: file, line: nil, message: "the report cannot be read: \(failure.reason)")
         } catch {
             throw ScenarioError(file: file, line: nil, message: "no report of a run: \(error)")
         }
+        let simulated = SimulationCommand.reproduction(file: "\(path)/scenario.toml", seed: seed)
+        throw ScenarioError(file: path, line: nil, message: "this is a live run, which no seed repeats; simulate it with: \(simulated)")
     }
 
     init(_ path: String) throws(ScenarioError) {

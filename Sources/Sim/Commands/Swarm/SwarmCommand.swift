@@ -55,6 +55,7 @@ public struct SwarmCommand: Sendable {
     /// - Throws: when the scenario cannot be read, a directory cannot be written, no worker can be started, or a guided swarm has shards
     ///   or nothing to vary.
     public func run(progress: (Progress) -> Void) throws(ScenarioError) -> SwarmReport {
+        if executable != nil { try Places.requireRereadable(file) }
         let scenario = try Scenario.load(path: file, overrides: overrides)
         let first = from ?? scenario.seeds.first
         var count = count
@@ -67,6 +68,7 @@ public struct SwarmCommand: Sendable {
         }
         var search = isGuided ? try guidedSearch(of: scenario, from: first, count: count) : nil
         if let directory { try SimulationCommand.prepare(directory) }
+        if let search { try Places.requireWritable(search.guidance.directory) }
         var report = SwarmReport(
             scenario: scenario.name, scenarioHash: scenario.hash, file: file, overrides: overrides, from: first, count: count,
             shards: [shard.number], shardCount: shard.of)

@@ -37,6 +37,19 @@ public struct SwarmReport: Hashable, Sendable {
     /// Nil unless the swarm was guided.
     package var guidance: Guidance?
 
+    /// The checks of which some seed said nothing, ascending by name.
+    package var unjudged: [Unjudged] = []
+    /// Runs that have checks, and judged none.
+    package var runsUnjudged: UInt64 = 0
+
+    package struct Unjudged: Hashable, Sendable {
+        package var check: String
+        package var seeds: UInt64
+        /// The lowest of them, and what it says.
+        package var seed: UInt64
+        package var detail: String
+    }
+
     /// What the search of a guided swarm came to.
     package struct Guidance: Hashable, Sendable {
         /// Has a folder for each failure that is listed: no seed alone draws these runs.
@@ -100,6 +113,11 @@ public struct SwarmReport: Hashable, Sendable {
         for struck in result.chaos {
             add(Strikes(point: struck.check, on: 1, seeds: struck.count > 0 ? 1 : 0, count: struck.count))
         }
+        // Two checks may have one name.
+        for (place, each) in result.unjudged.enumerated() where !result.unjudged[..<place].contains(where: { $0.check == each.check }) {
+            add(Unjudged(check: each.check, seeds: 1, seed: request.seed, detail: each.detail))
+        }
+        if result.judgedNothing { runsUnjudged += 1 }
         guard !result.valid else { return }
         add(Failure(seed: request.seed, checks: result.failures.map { Failure.Check(name: $0.check, detail: $0.detail) }))
     }
@@ -111,6 +129,14 @@ public struct SwarmReport: Hashable, Sendable {
         chaos[place].on += strikes.on
         chaos[place].seeds += strikes.seeds
         chaos[place].count += strikes.count
+    }
+
+    private mutating func add(_ more: Unjudged) {
+        guard let place = unjudged.firstIndex(where: { $0.check == more.check }) else {
+            return unjudged.insert(more, at: unjudged.count { $0.check < more.check })
+        }
+        unjudged[place].seeds += more.seeds
+        if more.seed < unjudged[place].seed { (unjudged[place].seed, unjudged[place].detail) = (more.seed, more.detail) }
     }
 
     private mutating func add(_ failure: Failure) {
@@ -150,6 +176,8 @@ public struct SwarmReport: Hashable, Sendable {
                 }
             }
             for strikes in report.chaos { sum.add(strikes) }
+            for check in report.unjudged { sum.add(check) }
+            sum.runsUnjudged += report.runsUnjudged
             let listed = UInt64(report.failures.count)
             for failure in report.failures { sum.add(failure) }
             sum.failuresCount += report.failuresCount - listed
@@ -200,6 +228,15 @@ extension SwarmReport {
                             $0.field("detail", check.detail)
                         }
                     }
+                }
+            }
+            $0.field("runs_unjudged", number: "\(runsUnjudged)")
+            $0.array("unjudged", of: unjudged) { each, writer in
+                writer.object {
+                    $0.field("check", each.check)
+                    $0.field("seeds", number: "\(each.seeds)")
+                    $0.field("seed", number: "\(each.seed)")
+                    $0.field("detail", each.detail)
                 }
             }
             $0.array("coverage", of: coverage) { covered, writer in
@@ -256,6 +293,14 @@ extension SwarmReport {
                     Failure.Check(name: try check.required("name").string(), detail: try check.required("detail").string()))
             }
             failures.append(failure)
+        }
+        // Former builds wrote neither.
+        runsUnjudged = try top["runs_unjudged"]?.whole() ?? 0
+        for each in try top["unjudged"]?.elements() ?? [] {
+            unjudged.append(
+                Unjudged(
+                    check: try each.required("check").string(), seeds: try each.required("seeds").whole(),
+                    seed: try each.required("seed").whole(), detail: try each.required("detail").string()))
         }
         for each in try top.required("coverage").elements() {
             coverage.append(Coverage(check: try each.required("check").string(), seeds: try each.required("seeds").whole()))

@@ -75,7 +75,7 @@ struct WorkerPool {
         var isDead = false
 
         init?(_ executable: String, _ overrides: [String], _ request: WorkerRequest) {
-            let arguments = ["sim", "swarm", "--worker"] + overrides.flatMap { ["--set", $0] } + [request.file]
+            let arguments = ["sim", "swarm", "--worker"] + overrides.flatMap { ["--set", $0] } + ["--", request.file]
             guard let process = WorkerProcess(executable: executable, arguments: arguments) else { return nil }
             self.process = process
             self.request = request

@@ -60,6 +60,10 @@ struct WorkerResult: Hashable {
     var simulated = Duration.zero
     /// Checks that failed; also a process that died or a scenario that could not be read.
     var failures: [Failure] = []
+    /// Checks of which the run says nothing, and why.
+    var unjudged: [Failure] = []
+    /// It has checks, and they all are among those.
+    var judgedNothing = false
     /// The `sometimes` checks, and how often what they ask for occurred.
     var occurrences: [Occurrence] = []
     /// The chaos points that were on, and how often each struck.
@@ -78,6 +82,8 @@ struct WorkerResult: Hashable {
         simulated = report.simulatedTime
         let failed = report.checks.filter { !$0.valid && !(isVaried && $0.name == SimulationReport.idleFaultsCheck) }
         failures = failed.map { Failure(check: $0.name, detail: $0.detail) }
+        unjudged = report.checks.filter { !$0.isJudged }.map { Failure(check: $0.name, detail: $0.detail) }
+        judgedNothing = !unjudged.isEmpty && unjudged.count == report.checks.count
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
         chaos = report.chaos.map { Occurrence(check: $0.point, count: $0.count) }
     }
@@ -89,13 +95,15 @@ struct WorkerResult: Hashable {
 
     /// One line of JSON.
     var line: String {
-        let failed = failures.map { "[\(IndentedJSONWriter.quote($0.check)),\(IndentedJSONWriter.quote($0.detail))]" }.joined(
-            separator: ",")
+        func details(_ checks: [Failure]) -> String {
+            checks.map { "[\(IndentedJSONWriter.quote($0.check)),\(IndentedJSONWriter.quote($0.detail))]" }.joined(separator: ",")
+        }
         func pairs(_ occurrences: [Occurrence]) -> String {
             occurrences.map { "[\(IndentedJSONWriter.quote($0.check)),\($0.count)]" }.joined(separator: ",")
         }
         return "{\"trace\":\(IndentedJSONWriter.quote(traceHash)),\"events\":\(events),\"nanoseconds\":\(simulated.nanoseconds),"
-            + "\"failures\":[\(failed)],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
+            + "\"unjudged\":[\(details(unjudged))],\"judged_nothing\":\(judgedNothing ? 1 : 0),"
+            + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
             + (states.isEmpty ? "}" : ",\"states\":[\(pairs(states))]}")
     }
 
@@ -104,14 +112,22 @@ struct WorkerResult: Hashable {
         traceHash = try document.required("trace").string()
         events = try document.required("events").whole()
         simulated = .nanoseconds(Int64(clamping: try document.required("nanoseconds").whole()))
-        for pair in try document.required("failures").elements() {
-            let words = try pair.elements()
-            guard words.count == 2 else { throw JSONFailure("a failure is not a pair") }
-            failures.append(Failure(check: try words[0].string(), detail: try words[1].string()))
-        }
+        failures = try Self.details(try document.required("failures"))
+        unjudged = try Self.details(try document.required("unjudged"))
+        judgedNothing = try document.required("judged_nothing").whole() == 1
         occurrences = try Self.pairs(try document.required("occurrences"))
         chaos = try Self.pairs(try document.required("chaos"))
         if let reached = document["states"] { states = try Self.pairs(reached) }
+    }
+
+    private static func details(_ document: JSONDocument) throws(JSONFailure) -> [Failure] {
+        var checks: [Failure] = []
+        for pair in try document.elements() {
+            let words = try pair.elements()
+            guard words.count == 2 else { throw JSONFailure("a check and its detail are not a pair") }
+            checks.append(Failure(check: try words[0].string(), detail: try words[1].string()))
+        }
+        return checks
     }
 
     private static func pairs(_ document: JSONDocument) throws(JSONFailure) -> [Occurrence] {

@@ -72,6 +72,8 @@ struct Future: Hashable {
         var work = 0
         /// An invariant of the code broke, and ended the process.
         var hasDied = false
+        /// It had cost more than it may, and was ended without a verdict.
+        var isGivenUp = false
     }
 
     var kind: Kind
@@ -101,7 +103,7 @@ struct Future: Hashable {
             done += 1
             guard done % Self.stride == 0 else { continue }
             let work = simulation.work(steps: done)
-            if work > workMaximum { return Outcome(work: work) }
+            if work > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
                 return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
             }
@@ -170,10 +172,14 @@ extension Future {
 }
 
 extension Future.Outcome {
-    var line: String { "{\"work\":\(work)\(objection.map { ",\"objection\":\(IndentedJSONWriter.quote($0))" } ?? "")}" }
+    var line: String {
+        let said = objection.map { ",\"objection\":\(IndentedJSONWriter.quote($0))" } ?? ""
+        return "{\"work\":\(work)\(said)\(isGivenUp ? ",\"given_up\":true" : "")}"
+    }
 
     init(line: String) throws(JSONFailure) {
         let document = try JSONDocument.parse(line)
         self.init(objection: try document["objection"]?.string(), work: Int(clamping: try document.required("work").whole()))
+        isGivenUp = document["given_up"] != nil
     }
 }

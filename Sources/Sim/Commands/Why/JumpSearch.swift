@@ -42,6 +42,7 @@ final class Explorer {
             })
         cost.futures += outcomes.count
         cost.died += outcomes.count(where: \.hasDied)
+        cost.givenUp += outcomes.count(where: \.isGivenUp)
         cost.work += outcomes.reduce(0) { $0 + ($1.hasDied ? workOfRun : $1.work) }
         progress(WhyCommand.Progress(futures: cost.futures, percent: min(100, cost.work / max(1, cost.budget / 100))))
         return zip(futures, outcomes).map { future, outcome in

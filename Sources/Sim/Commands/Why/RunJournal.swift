@@ -20,6 +20,8 @@ struct RunJournal {
         /// Empty when nothing was written.
         let versions: Range<UInt64>
         let transactions: [PlannedTransaction]
+        /// All that waited went down with the process, and nothing tells which of them were tried: the first is named alone.
+        let endsProcess: Bool
     }
 
     private(set) var steps = [Step()]
@@ -54,11 +56,12 @@ struct RunJournal {
             simulation.process(happening)
             if let writer, writer.uncommitted.count < waiting.count {
                 landmarks.append(steps.count)
+                let taken = writer.isUp ? waiting.count - writer.uncommitted.count : 1
                 commits.append(
                     Commit(
                         step: steps.count, node: writer.index, writer: writer.identity,
                         versions: (head + 1)..<(max(head, Self.head(of: writer)) + 1),
-                        transactions: waiting.dropLast(writer.uncommitted.count)))
+                        transactions: Array(waiting.prefix(taken)), endsProcess: !writer.isUp))
             }
             parents += repeatElement(steps.count, count: Int(simulation.heap.added) - parents.count)
             steps.append(step)

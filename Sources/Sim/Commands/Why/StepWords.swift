@@ -27,7 +27,7 @@ struct StepWords {
         }
         let host = simulation.hosts[node]
         let (members, ledger, circumstances) = (host.members, host.ledger?.fingerprint, circumstances(of: node))
-        var text = journal.commit(at: step).map { "node:\(node) ran \(words($0))" } ?? words(happening, at: node)
+        var text = journal.commit(at: step).map { "node:\(node) \(words($0))" } ?? words(happening, at: node)
         simulation.process(happening)
         if case .storeFinishes(_, _, .apply, _) = happening, host.ledger?.fingerprint == ledger {
             text += ", which left its store as it was"
@@ -102,9 +102,11 @@ struct StepWords {
     // MARK: Transactions
 
     private func words(_ commit: RunJournal.Commit) -> String {
+        let transactions = Self.list(commit.transactions.map(words(of:)))
+        guard !commit.endsProcess else { return "began a commit with \(transactions)" }
         let outcome = commit.versions.isEmpty ? ", which wrote no version" : " as its version \(commit.versions.lowerBound)"
         let isOwn = commit.transactions.allSatisfy { $0.own != nil }
-        return Self.list(commit.transactions.map(words(of:))) + (isOwn && !commit.versions.isEmpty ? "" : outcome)
+        return "ran \(transactions)" + (isOwn && !commit.versions.isEmpty ? "" : outcome)
     }
 
     private func words(arrivalOf source: Int) -> String {

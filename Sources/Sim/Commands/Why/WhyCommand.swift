@@ -7,8 +7,9 @@ import PatinaSimScenario
 /// What `patina sim why` does: runs a failing run again up to a moment, lets it go on with new randomness, and finds the events after which
 /// it fails and before which it does not (`docs/why.md`).
 package struct WhyCommand {
+    /// A scenario file, or the folder of a run.
     package var file: String
-    /// Nil: the scenario's first seed.
+    /// Nil: that of the folder's report, or the scenario's first one.
     package var seed: UInt64?
     /// `path=value` each, as with `--set`.
     package var overrides: [String] = []
@@ -48,6 +49,13 @@ package struct WhyCommand {
 
     /// - Throws: when the scenario cannot be read, its run is too large for the budget or ends the process, or nothing can be written.
     package func run(progress: @escaping (Progress) -> Void = { _ in }) throws(ScenarioError) -> Answer {
+        var command = self
+        (command.file, command.seed) = try RunDirectory.origin(of: file, seed: seed)
+        return try command.answer(progress: progress)
+    }
+
+    private func answer(progress: @escaping (Progress) -> Void) throws(ScenarioError) -> Answer {
+        if executable != nil { try Places.requireRereadable(file) }
         let run = try load()
         if let directory { try SimulationCommand.prepare(directory) }
         let pool = FuturePool(run: run, file: file, worker: executable.map { ($0, workerArguments(run.seed)) }, jobs: jobs)
@@ -89,7 +97,7 @@ package struct WhyCommand {
         var arguments = ["sim", "why", "--worker", "--seed", "\(seed)"] + overrides.flatMap { ["--set", $0] }
         if draws { arguments.append("--swarm") }
         if let mutant { arguments += ["--mutant", mutant.rawValue] }
-        return arguments + [file]
+        return arguments + ["--", file]
     }
 
     /// Runs it where it can do no harm, and says what that costs.
@@ -114,8 +122,9 @@ package struct WhyCommand {
         guard others.isEmpty else {
             return "no check with \"\(check ?? "")\" in its name fails with seed \(run.seed); these do: \(others.joined(separator: ", "))"
         }
-        return "no check of \(run.scenario.name) fails with seed \(run.seed), so there is nothing to explain. \"patina sim swarm \(file)\" "
-            + "looks for a seed that fails; give all options of the line that reproduces it\(draws ? "" : ", --swarm too")"
+        let swarm = SimulationCommand.line("swarm", file: file, options: overrides.flatMap { ["--set", $0] })
+        return "no check of \(run.scenario.name) fails with seed \(run.seed), so there is nothing to explain. Give all options of the "
+            + "line that reproduces the failure\(draws ? "" : ", --swarm too"), or look for a seed that fails: \(swarm)"
     }
 
     private func explain(

@@ -46,9 +46,11 @@ extension Explanation {
     }
 
     var costs: String {
-        "\(cost.futures) futures were run, with \(cost.work / max(1, cost.budget / 100)) % of the budget"
-            + (cost.isExhausted ? "; a larger --budget narrows it down further" : "")
-            + (cost.died > 0 ? "; \(cost.died) of them ended their process, and count as not failing" : "") + "."
+        var parts = ["\(cost.futures) futures were run, with \(cost.work / max(1, cost.budget / 100)) % of the budget"]
+        if cost.isExhausted { parts.append("a larger --budget narrows it down further") }
+        if cost.died > 0 { parts.append("\(cost.died) of them ended their process, and count as not failing") }
+        if cost.givenUp > 0 { parts.append("\(cost.givenUp) of them cost far more than the run, were given up, and count as not failing") }
+        return parts.joined(separator: "; ") + "."
     }
 
     package var lines: [String] {

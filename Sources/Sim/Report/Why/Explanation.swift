@@ -73,6 +73,8 @@ package struct Explanation: Hashable, Sendable {
         package var futures = 0
         /// Futures that ended their process; they count as futures in which the check holds.
         package var died = 0
+        /// Futures that cost too much to be run to their end; they count so, too.
+        package var givenUp = 0
         /// Some question was not asked for want of budget.
         package var isExhausted = false
 
@@ -152,6 +154,7 @@ package struct Explanation: Hashable, Sendable {
             }
             writer.field("futures", number: "\(cost.futures)")
             writer.field("futures_died", number: "\(cost.died)")
+            writer.field("futures_given_up", number: "\(cost.givenUp)")
             writer.field("work", number: "\(cost.work)")
             writer.field("budget", number: "\(cost.budget)")
             writer.field("budget_exhausted", cost.isExhausted)

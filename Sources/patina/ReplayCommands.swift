@@ -1,6 +1,7 @@
 import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
+import PatinaRuntime
 import PatinaSim
 
 struct SimShrink: ParsableCommand {
@@ -42,7 +43,7 @@ struct SimShrink: ParsableCommand {
         command.draws = drawOption.draws
         command.mutant = try mutant.map(SimRun.mistake)
         command.runs = runs
-        command.jobs = jobs ?? Environment.processors
+        command.jobs = jobs ?? Processors.usable
         command.executable = Environment.executable
         let outcome: ShrinkCommand.Outcome
         do {

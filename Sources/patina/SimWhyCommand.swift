@@ -1,6 +1,7 @@
 import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
+import PatinaRuntime
 import PatinaSim
 
 struct SimWhy: ParsableCommand {
@@ -54,7 +55,7 @@ struct SimWhy: ParsableCommand {
         command.mutant = try mutant.map(SimRun.mistake)
         command.check = check
         command.budget = budget
-        command.jobs = jobs ?? Environment.processors
+        command.jobs = jobs ?? Processors.usable
         command.executable = Environment.executable
         command.directory = out
         let ticker = Ticker()

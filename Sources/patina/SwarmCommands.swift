@@ -2,6 +2,7 @@ import Glibc
 import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
+import PatinaRuntime
 import PatinaSim
 
 struct SimSwarm: ParsableCommand {
@@ -61,7 +62,7 @@ struct SimSwarm: ParsableCommand {
                 Output.flush()
             }
         }
-        var command = SwarmCommand(file: scenario.file, count: seeds ?? SwarmCommand.asNamed, jobs: jobs ?? Environment.processors)
+        var command = SwarmCommand(file: scenario.file, count: seeds ?? SwarmCommand.asNamed, jobs: jobs ?? Processors.usable)
         command.overrides = scenario.settings
         command.from = from
         command.shard = (shard.number, shard.count)

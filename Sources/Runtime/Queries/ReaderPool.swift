@@ -61,7 +61,7 @@ final class ReaderPool: Sendable {
         self.watchdog = watchdog
         self.fatal = fatal
         self.logger = logger
-        usualThreads = max(1, min(Machine.processors, bounds.connections))
+        usualThreads = max(1, min(Processors.usable, bounds.connections))
         state = Monitor(State())
     }
 

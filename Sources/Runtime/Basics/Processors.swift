@@ -1,15 +1,16 @@
 import Glibc
 import PatinaIO
 
-extension Environment {
+/// How much of the machine this process was given.
+package enum Processors {
     /// Processors that this process may keep busy, at least 1: those that it may run on, or fewer where a control group sets a quota.
-    static var processors: Int {
+    package static let usable: Int = {
         let present = sysconf(Int32(_SC_NPROCESSORS_ONLN))
-        return max(1, min(present, allowedProcessors ?? present, grantedProcessors ?? present))
-    }
+        return max(1, min(present, allowed ?? present, quota ?? present))
+    }()
 
     /// The bits of the line `Cpus_allowed: ff,0000000f`.
-    private static var allowedProcessors: Int? {
+    private static var allowed: Int? {
         let name = "Cpus_allowed:"
         let status = (try? Files.text("/proc/self/status")) ?? ""
         guard let line = status.split(separator: "\n").first(where: { $0.hasPrefix(name) }) else { return nil }
@@ -17,7 +18,7 @@ extension Environment {
     }
 
     /// Rounded up. The first version of control groups has a file for each number, and -1 for no limit.
-    private static var grantedProcessors: Int? {
+    private static var quota: Int? {
         let texts = ["cpu.max", "cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"].compactMap { try? Files.text("/sys/fs/cgroup/\($0)") }
         let words = texts.joined().split(whereSeparator: \.isWhitespace)
         guard words.count == 2, let granted = Int(words[0]), let period = Int(words[1]), granted > 0, period > 0 else { return nil }

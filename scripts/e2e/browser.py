@@ -7,9 +7,14 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import time
 from typing import Any
 
 from harness import check
+
+# What the browser says when a page is left while it is asked, and how often the next page is asked in its place.
+LEFT = ("navigated or closed", "context was destroyed", "Cannot find context", "Cannot find default execution context")
+TRIES = 20
 
 
 def chromium():
@@ -40,14 +45,22 @@ class Page:
 
     def call(self, method, **parameters):
         """What the browser answers to a request of its DevTools protocol."""
+        for _ in range(TRIES):
+            answer = self.ask(method, parameters)
+            if method != "Runtime.evaluate" or not any(words in str(answer.get("error")) for words in LEFT):
+                break
+            time.sleep(0.1)
+        check("result" in answer, f"{method}: {answer}")
+        return answer["result"]
+
+    def ask(self, method: str, parameters: dict[str, Any]) -> dict[str, Any]:
         self.last += 1
         request = {"id": self.last, "method": method, "params": parameters} | ({"sessionId": self.session} if self.session else {})
         os.write(self.requests, json.dumps(request).encode() + b"\0")
         while True:
             answer = json.loads(self.next())
             if answer.get("id") == self.last:
-                check("result" in answer, f"{method}: {answer}")
-                return answer["result"]
+                return answer
 
     def next(self):
         """The next message of the browser."""

@@ -80,11 +80,11 @@ def cluster(count: int) -> Document:
 
 
 class Stage(http.server.ThreadingHTTPServer):
-    """Serves the page as an agent gave it, and `document` for its data. `asked` counts the questions for that."""
+    """Serves the page as an agent gave it, and `document` for its data."""
 
     def __init__(self, page: Answer, document: Document) -> None:
         super().__init__(("127.0.0.1", 0), Usher)
-        self.page, self.document, self.asked = page, document, 0
+        self.page, self.document = page, document
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def close(self) -> None:
@@ -97,7 +97,6 @@ class Usher(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         is_data = self.path == "/v1/cluster"
-        self.server.asked += is_data
         self.send_response(200)
         for name in () if is_data else ("content-type", "content-security-policy"):
             self.send_header(name, self.server.page.headers[name])

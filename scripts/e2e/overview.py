@@ -176,7 +176,7 @@ def test_page(workspace: Workspace) -> None:
         follower.connection.request("POST", "/v1/subscriptions", '"SELECT id, node FROM rows"', {"content-type": "application/json"})
         with opened(workspace, f"http://127.0.0.1:{port}/db/") as page:
             sees(page, "a[href=cluster]", "cluster")
-            page.value("document.querySelector('a[href=cluster]').click()")
+            page.value("setTimeout(() => document.querySelector('a[href=cluster]').click())")
             sees(page, "#verdict", "All is well")
             sees(page, "#regions", r"(?s)ams.*ash.*birch.*syd.*cedar")
             sees(page, "#subscription-list", "SELECT id, node FROM rows")
@@ -287,11 +287,11 @@ def test_page_of_many(workspace: Workspace) -> None:
 
             hide = "Object.defineProperty(document, 'hidden', { value: %s, configurable: true });" \
                    "document.dispatchEvent(new Event('visibilitychange'))"
-            page.value(hide % "true")
-            time.sleep(0.5)
-            asked, stage.document = stage.asked, invented_cluster.cluster(12)
+            page.value("window.asked = 0; window.plainFetch = fetch; fetch = (...all) => (asked++, plainFetch(...all));" + hide % "true")
             time.sleep(3.5)
-            check_equal(stage.asked, asked, "questions of a hidden page")
+            check_equal(page.value("asked"), 0, "questions of a hidden page")
+            stage.document = invented_cluster.cluster(12)
             page.value(hide % "false")
             sees(page, "#verdict", "of 12 hosts")
+            wait_until(lambda: page.value("asked"), PATIENCE, "its questions are counted")
             look(workspace, page, "twelve")

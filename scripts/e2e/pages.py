@@ -5,7 +5,7 @@ import pathlib
 import shlex
 
 from browser import Page
-from harness import Failure, Workspace, check, check_equal, run, wait_until
+from harness import Workspace, check, check_equal, run, wait_until
 from visitors import on_terminal
 
 BROKEN = "scenarios/mistakes/double-booking.toml"
@@ -27,11 +27,7 @@ def visit(page: Page, file: pathlib.Path) -> None:
     page.call("Page.navigate", url=url)
 
     def is_loaded() -> bool:
-        # While one document gives way to the next there may be none to ask.
-        try:
-            return bool(page.value("[location.href, document.readyState].join(' ')") == f"{url} complete")
-        except Failure:
-            return False
+        return bool(page.value("[location.href, document.readyState].join(' ')") == f"{url} complete")
 
     def resize(width: int, scheme: str) -> None:
         # The browser answers before the page has heard of it.

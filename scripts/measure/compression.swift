@@ -20,11 +20,11 @@ func time(_ work: () throws -> Void) rethrows -> String {
     return rounded(times.sorted()[2] / Double(rowCount))
 }
 
-func rounded(_ value: Double) -> String { "\((value * 10).rounded() / 10)" }
+func rounded(_ value: Double, _ rule: FloatingPointRoundingRule = .toNearestOrEven) -> String { "\((value * 10).rounded(rule) / 10)" }
 
 func report(_ what: String, raw: [[UInt8]], sent: [[UInt8]], _ times: String...) {
     let (before, after) = (raw.reduce(0) { $0 + $1.count }, sent.reduce(0) { $0 + $1.count })
-    let sizes = ["\(before / rowCount)", "\(after / rowCount)", rounded(Double(before) / Double(after))]
+    let sizes = ["\(before / rowCount)", "\(after / rowCount)", rounded(Double(before) / Double(after), .down)]
     print("| \(([what] + sizes + times).joined(separator: " | ")) |")
 }
 
@@ -33,7 +33,7 @@ print("|---:|---|---|---:|---:|---:|---:|---:|")
 for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, true)] {
     var rows = DiscoveryRows(hosts: hosts, hasRandomIDs: hasRandomIDs)
     let samples = (0..<CompressionLimits.samples).map { _ in Array(rows.message().dropFirst(Envelope.overhead)) }
-    let dictionary = DictionaryTraining(samples: samples, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
+    let dictionary = DictionaryTraining(samples: samples, actors: rows.actors, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
     let format = CompressedFormat(cluster: 0, level: level)
     let title = "\(hosts) | \(hasRandomIDs ? "random" : "name and port")"
 

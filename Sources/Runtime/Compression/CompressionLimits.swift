@@ -14,9 +14,10 @@ enum CompressionLimits {
     static let sharedBytes = 1 << 10
     static let headBytes = 96
 
-    /// Bytes of any dictionary, and of one that is trained here.
+    /// Bytes of any dictionary, and of the rows in one that is trained here; the actors that it has besides.
     static let dictionaryBytes = 256 << 10
-    static let trainedBytes = 64 << 10
+    static let trainedBytes = 96 << 10
+    static let trainedActors = 8_192
     /// Dictionaries that are read from files; those that were trained here or came from peers; those that are asked for at a time.
     static let givenDictionaries = 16
     static let learnedDictionaries = 8

@@ -59,6 +59,9 @@ struct CompressionPeers {
 
     func reads(at address: Address) -> Bool { places[address]?.others == 0 }
 
+    /// Those that are present and `own`, ascending.
+    func actors(with own: ActorID) -> [ActorID] { Set(members.keys).union([own]).sorted() }
+
     /// How many of those who read have a lesser actor.
     func rank(of own: ActorID) -> Int { members.count { $0.value.reads && $0.key < own } }
 

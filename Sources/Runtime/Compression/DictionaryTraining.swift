@@ -5,23 +5,47 @@ import PatinaProtocol
 struct DictionaryTraining: Sendable {
     /// Bodies of broadcast messages, in the order in which they came.
     var samples: [[UInt8]]
+    /// Who may write, ascending.
+    var actors: [ActorID] = []
     /// The dictionary that is used now.
     var rival: [UInt8]?
     var level: Int
 
     /// Nil unless the new one saves a twentieth of what is sent now, on the last messages, which it has not seen: every node has to be
-    /// sent it.
+    /// sent it. For the same reason it has the actors only where those save another twentieth.
     func run() -> [UInt8]? {
         let (seen, unseen) = (samples.dropLast(samples.count / 8), samples.suffix(samples.count / 8))
-        let joined = seen.reduce(into: [UInt8]()) { $0 += $1 }
-        var bytes = [UInt8](repeating: 0, count: min(CompressionLimits.trainedBytes, joined.count / 4))
-        let count = ZDICT_trainFromBuffer(&bytes, bytes.count, joined, seen.map(\.count), UInt32(seen.count))
-        guard ZDICT_isError(count) == 0, let trained = CompressionDictionary(Array(bytes.prefix(count))) else { return nil }
+        guard let trained = train(on: seen) else { return nil }
         let codec = BlockCodec(level: level)
         func cost(_ dictionary: CompressionDictionary?) -> Int {
             unseen.reduce(0) { $0 + (codec.compress($1[...], with: dictionary)?.count ?? $1.count) }
         }
-        return cost(trained) * 20 < cost(rival.flatMap(CompressionDictionary.init)) * 19 ? trained.bytes : nil
+        func beats(_ one: CompressionDictionary, _ other: CompressionDictionary?) -> Bool { cost(one) * 20 < cost(other) * 19 }
+        // The trainer takes its content from the first three quarters, so the last one shows what other rows leave to be coded.
+        let best = addActors(to: trained, codesFor: seen.suffix(seen.count / 4)).flatMap { beats($0, trained) ? $0 : nil } ?? trained
+        return beats(best, rival.flatMap(CompressionDictionary.init)) ? best.bytes : nil
+    }
+
+    private func train(on samples: ArraySlice<[UInt8]>) -> CompressionDictionary? {
+        let joined = samples.reduce(into: [UInt8]()) { $0 += $1 }
+        var bytes = [UInt8](repeating: 0, count: min(CompressionLimits.trainedBytes, joined.count / 4))
+        let count = ZDICT_trainFromBuffer(&bytes, bytes.count, joined, samples.map(\.count), UInt32(samples.count))
+        return ZDICT_isError(count) == 0 ? CompressionDictionary(Array(bytes.prefix(count))) : nil
+    }
+
+    /// Every chunk names its actor by 16 random bytes. The trainer keeps whole rows, and so has room for a few hundred actors only.
+    private func addActors(to trained: CompressionDictionary, codesFor samples: ArraySlice<[UInt8]>) -> CompressionDictionary? {
+        let header = ZDICT_getDictHeaderSize(trained.bytes, trained.bytes.count)
+        guard !actors.isEmpty, ZDICT_isError(header) == 0 else { return nil }
+        // The rows come last: they are referred to most often, and what is near takes fewer bits.
+        var content = ByteWriter()
+        for actor in actors.prefix(CompressionLimits.trainedActors) { content.write(actor) }
+        content.write(contentsOf: trained.bytes.dropFirst(header))
+        let joined = samples.reduce(into: [UInt8]()) { $0 += $1 }
+        var bytes = [UInt8](repeating: 0, count: CompressionLimits.dictionaryBytes)
+        let count = ZDICT_finalizeDictionary(
+            &bytes, bytes.count, content.bytes, content.count, joined, samples.map(\.count), UInt32(samples.count), ZDICT_params_t())
+        return ZDICT_isError(count) == 0 ? CompressionDictionary(Array(bytes.prefix(count))) : nil
     }
 }
 

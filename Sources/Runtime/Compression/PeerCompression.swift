@@ -181,7 +181,8 @@ final class PeerCompression {
         hasSampled = true
         guard let ripe = samples.add(message.dropFirst(Envelope.overhead), now: now, rank: { peers.rank(of: actor) }) else { return }
         rival = shelf.best?.name
-        outlet.train(DictionaryTraining(samples: ripe, rival: shelf.best?.dictionary.bytes, level: level))
+        outlet.train(
+            DictionaryTraining(samples: ripe, actors: peers.actors(with: actor), rival: shelf.best?.dictionary.bytes, level: level))
     }
 
     /// What a training has given. It is dropped when another node was faster.

@@ -52,6 +52,7 @@ import Testing
         }
         let bodies = messages.prefix(CompressionLimits.firstSamples).map { Array($0.dropFirst(Envelope.overhead)) }
         #expect(ends[0].trainings.map(\.samples) == [bodies])
+        #expect(ends[0].trainings.map(\.actors) == [ends.map(\.record.actor)])
     }
 
     @Test("dictionaries: two that were trained at once become one, also across a node that does not compress")
@@ -130,6 +131,37 @@ import Testing
         #expect(better != nil)
         #expect(DictionaryTraining(samples: samples, rival: better, level: 3).run() == nil)
         #expect(DictionaryTraining(samples: [[1, 2, 3]], rival: nil, level: 3).run() == nil)
+    }
+
+    @Test("dictionaries: with the actors of the members single rows take a quarter of their bytes (1,000 hosts)")
+    func manyWriters() throws {
+        var source = DiscoveryRows(hosts: 1_000)
+        let samples = (0..<CompressionLimits.samples).map { _ in Array(source.message().dropFirst(Envelope.overhead)) }
+        let trained = try #require(DictionaryTraining(samples: samples, actors: source.actors, rival: nil, level: 3).run())
+        let (writer, reader) = (CompressionEnd(1), CompressionEnd(2, isEnabled: false))
+        writer.meet(reader.record)
+        writer.compression.trained(trained, now: .zero)
+        writer.send(rows[0], to: reader)
+        CompressionEnd.exchange([writer, reader])
+        let messages = (0..<500).map { _ in source.message() }
+        let sent = messages.reduce(0) { $0 + writer.send($1, to: reader).count }
+        CompressionEnd.exchange([writer, reader])
+        #expect(reader.messages == [rows[0]] + messages)
+        #expect(messages.reduce(0) { $0 + $1.count } >= 4 * sent)
+    }
+
+    @Test("dictionaries: actors are left out where few write, and are bounded where all do")
+    func actors() throws {
+        var random = Random(seed: 1)
+        let idle = (0..<3 * CompressionLimits.trainedActors).map { _ in ActorID.random(using: &random) }
+        func size(hosts: Int) throws -> Int {
+            var source = DiscoveryRows(hosts: hosts)
+            let samples = (0..<CompressionLimits.firstSamples).map { _ in source.message() }
+            return try #require(DictionaryTraining(samples: samples, actors: source.actors + idle, rival: nil, level: 3).run()).count
+        }
+        #expect(try size(hosts: 3) < 16 << 10)
+        let rest = try size(hosts: 1_000) - 16 * CompressionLimits.trainedActors
+        #expect(rest > 0 && rest < 16 << 10)
     }
 
     @Test("dictionaries: files are read from the directory; what is wrong with the chosen one is told")

@@ -34,6 +34,9 @@ struct DiscoveryRows {
         }
     }
 
+    /// Of all hosts, ascending.
+    var actors: [ActorID] { hosts.map(\.actor).sorted() }
+
     /// A broadcast message of cluster 0 with the next row.
     mutating func message() -> [UInt8] {
         var writer = Envelope(cluster: 0, kind: .broadcast).writer()

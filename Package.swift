@@ -226,12 +226,14 @@ if Context.environment["PATINA_FUZZ"] != nil {
             name: "fuzz",
             dependencies: [
                 "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaSim", "PatinaWeb", "PatinaServices", "PatinaDNS",
-                "PatinaAgent",
+                "PatinaRuntime", "PatinaAgent",
             ],
             path: "Tests", exclude: ["Fuzz/Corpus", "Fuzz/Dictionaries"],
             sources: [
                 "Fuzz", "Protocol/Node/Choices.swift", "Protocol/Node/FakeStore.swift", "Protocol/Node/PeerMessages.swift",
                 "Protocol/Node/Sample.swift", "Protocol/Node/TestCluster.swift", "Web/MemoryClient.swift",
+                "Runtime/Compression/CompressedInput.swift", "Runtime/Compression/CompressionEnd.swift",
+                "Runtime/Compression/DiscoveryRows.swift",
             ],
             swiftSettings: strict))
 }

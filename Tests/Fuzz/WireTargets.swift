@@ -26,6 +26,7 @@ let wireTargets = [
             precondition((try? ChangesetCodec.decode(written)).map(ChangesetCodec.encode) == written, "what is read is written alike")
         }
     },
+    Target(name: "compressed") { CompressedInput.run($0) },
     Target(name: "rows") { RowsTarget.run($0) },
     Target(name: "recordings") { bytes in
         var reader = EventLogReader()

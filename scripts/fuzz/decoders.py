@@ -19,7 +19,7 @@ FOUND = ROOT / "runs" / "fuzz"
 SAMPLES = {"scenarios": ["scenarios"], "toml": ["scenarios"]}
 DICTIONARIES = {"sql": "schema"}
 # So many times fewer inputs for those that take longer: a whole cluster, a database.
-SLOWER = {"peers": 200, "rows": 20, "schema": 10, "configuration": 4, "scenarios": 4}
+SLOWER = {"peers": 200, "rows": 20, "schema": 10, "compressed": 4, "configuration": 4, "scenarios": 4}
 # Seconds that one input may take.
 PATIENCE = 10
 MEMORY = 1_024

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Proves that clusters move from an earlier build to this one: scripts/upgrade/run.py --previous COMMIT --patina PATH
 
-Builds the executable of the earlier commit, runs small clusters of both builds in every mixture while all nodes are written to, and fails when an
-acknowledged row is missing or wrong, or when nodes differ. The last line is `N passed, N failed`; the exit code is 1 when one failed.
+Builds the executable of the earlier commit, runs clusters of both builds in every mixture while nodes are written to, and fails when an
+acknowledged row is missing or wrong, when nodes differ, or when writes take longer to some node than they did.
+The last line is `N passed, N failed`; the exit code is 1 when one failed.
 """
 
 import argparse
 import contextlib
 import http.client
+import itertools
 import pathlib
 import shutil
 import subprocess
@@ -18,6 +20,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "scripts/e2e"))
 
+import regions  # noqa: E402
 from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until  # noqa: E402
 
 SCHEMA = """
@@ -63,8 +66,9 @@ class Writer(threading.Thread):
     Each statement may be run twice: a transaction without an answer is tried again until it has one.
     """
 
-    def __init__(self, agent, number):
+    def __init__(self, agent, number, pause):
         super().__init__(daemon=True)
+        self.pause = pause
         self.agent = agent
         self.number = number
         self.expected = {table: {} for table in TABLES if table != "contested"}
@@ -127,14 +131,14 @@ class Writer(threading.Thread):
                     return
                 time.sleep(0.02)
             self.count += 1
-            time.sleep(0.005)
+            time.sleep(self.pause)
 
 
 class Writers:
     """A writer for each agent."""
 
-    def __init__(self, agents):
-        self.all = [Writer(agent, number + 1) for number, agent in enumerate(agents)]
+    def __init__(self, agents, pause=0.005):
+        self.all = [Writer(agent, number + 1, pause) for number, agent in enumerate(agents)]
         for writer in self.all:
             writer.start()
 
@@ -269,6 +273,42 @@ def old_joins_new(workspace, old, new):
         workspace.directory.mkdir()
 
 
+def not_slower(workspace, old, new):
+    """18 nodes in three regions are upgraded one by one, and none has writes later than its like in a cluster that is not"""
+    places = regions.start_relay(workspace, 2 * 18)
+    former, upgraded = (
+        [regions.placed(workspace, f"{name}-{node + 1}", old, SCHEMA, place, own[0] if node else None) for node, place in enumerate(own)]
+        for name, own in (("former", places[0::2]), ("node", places[1::2])))
+    # The former trees follow from the actors, so both clusters get the same. A database that has met nobody knows no address.
+    for agent, twin in zip(former, upgraded):
+        agent.start().terminate()
+        for file in agent.directory.glob(f"{agent.database.name}*"):
+            shutil.copy(file, twin.directory)
+    for cluster in (former, upgraded):
+        for agent in cluster:
+            agent.start()
+    for cluster in (former, upgraded):
+        workspace.wait_for_members(cluster, 60)
+    actors = [[agent.client().execute("INSERT INTO contested VALUES (-1 - abs(random() / 2), '', 0)")["actor_id"] for agent in cluster]
+              for cluster in (former, upgraded)]
+    check_equal(actors[1], actors[0], "the actors of both clusters")
+
+    # One writer of each half.
+    writers = [Writers([cluster[1], cluster[-2]], pause=0.25) for cluster in (former, upgraded)]
+    numbers = itertools.count()
+    for stage, agents in (("half new", upgraded[0::2]), ("all new", upgraded[1::2])):
+        for agent in agents:
+            agent.terminate()
+            agent.patina = new
+            agent.start()
+            workspace.wait_for_members(upgraded, 60)
+        regions.check_not_slower(stage, *regions.time_writes([former, upgraded], numbers))
+    for each in writers:
+        each.finish()
+    compare(upgraded, writers[1])
+    check_databases(upgraded, new)
+
+
 def build(commit):
     """The executable of an earlier commit, built once."""
     full = subprocess.run(
@@ -293,13 +333,15 @@ def main():
     parser.add_argument("--previous", required=True, help="the earlier commit, or the path of an executable")
     parser.add_argument("--patina", default=".build/release/patina", help="the executable of this build")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the clusters")
+    stories = [rolling_upgrade, mixed_clusters, old_joins_new, not_slower]
+    parser.add_argument("--only", choices=[story.__name__ for story in stories], help="run this one alone")
     arguments = parser.parse_args()
     named = pathlib.Path(arguments.previous)
     old = named.resolve() if named.is_file() else build(arguments.previous)
     new = pathlib.Path(arguments.patina).resolve()
 
     failed = 0
-    stories = [rolling_upgrade, mixed_clusters, old_joins_new]
+    stories = [story for story in stories if arguments.only in (None, story.__name__)]
     for story in stories:
         began = time.monotonic()
         workspace = Workspace(new, keep=arguments.keep)

@@ -47,27 +47,34 @@ struct RegionMap: Sendable {
 
     /// Costs a look at every present member.
     init(_ context: NodeContext, own actor: ActorID, in home: UInt64) {
-        for position in context.members.indices {
-            let place = context.members.place(at: position)
-            let other = context.members[place].record.actor
-            guard other != actor else {
-                ownIndex = local.count
-                local.append(place)
-                continue
-            }
-            let traits = context.traits(at: place)
+        let members = context.members
+        var isLocal = [Bool](repeating: false, count: members.places.count)
+        // In the order of their places, which is that of the memory. Most have the attributes of a member before them.
+        var known = [Int](repeating: 0, count: context.traits.count)
+        for place in members.places where place != MemberTable.own && members[place].state.isPresent {
+            let (other, attributes) = (members[place].record.actor, Int(members[place].attributes))
+            let traits = context.traits[attributes]
             guard traits.features.contains(.routes) else {
                 strangers += 1
                 continue
             }
-            if traits.region == home { local.append(place) }
-            let index = regions.partitioningIndex { $0.name >= traits.region }
-            if index == regions.count || regions[index].name != traits.region { regions.insert(Region(name: traits.region), at: index) }
+            isLocal[Int(place)] = traits.region == home
+            var index = known[attributes]
+            if index >= regions.count || regions[index].name != traits.region {
+                index = regions.partitioningIndex { $0.name >= traits.region }
+                if index == regions.count || regions[index].name != traits.region { regions.insert(Region(name: traits.region), at: index) }
+                known[attributes] = index
+            }
             let score = mixed(mixed(other.high ^ actor.low) ^ other.low)
             switch ChunkRoute.Tree(of: other) {
             case .first: regions[index].first.offer(place, score: score)
             case .second: regions[index].second.offer(place, score: score)
             }
+        }
+        for position in members.indices {
+            let place = members.place(at: position)
+            if place == MemberTable.own { ownIndex = local.count }
+            if place == MemberTable.own || isLocal[Int(place)] { local.append(place) }
         }
     }
 
@@ -78,8 +85,9 @@ struct RegionMap: Sendable {
 
     /// Those of `local` whose actors lie in a span.
     func indices(in span: ChunkRoute.Span, of members: MemberTable) -> Range<Int> {
-        let start = local.partitioningIndex { members[$0].record.actor >= span.start }
-        let end = span.end.map { end in local.partitioningIndex { members[$0].record.actor >= end } } ?? local.count
+        func index(of actor: ActorID) -> Int { actor.position(among: local.count) { members[local[$0]].record.actor } }
+        let start = index(of: span.start)
+        let end = span.end.map(index) ?? local.count
         return start..<max(start, end)
     }
 }

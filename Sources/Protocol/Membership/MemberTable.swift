@@ -41,6 +41,9 @@ struct MemberTable: Sendable {
     /// Members that are remembered, present or not, the node itself included.
     var remembered: Int { entries.count - free.count }
 
+    /// All places, the free ones too: those hold somebody who has departed.
+    var places: Range<Place> { 0..<Place(entries.count) }
+
     // MARK: Looking up
 
     /// The place of an actor; nil when it is not remembered.
@@ -95,6 +98,15 @@ struct MemberTable: Sendable {
     }
 
     // MARK: Changing
+
+    /// Makes room for so many members in all.
+    mutating func reserve(_ count: Int) {
+        entries.reserveCapacity(count)
+        present.reserveCapacity(count)
+        var slots = index.count
+        while 3 * count > 2 * slots { slots *= 2 }
+        rebuildIndex(count: slots)
+    }
 
     /// Takes in a member that is not remembered, and present.
     mutating func insert(_ entry: Entry) -> Place {
@@ -153,33 +165,8 @@ struct MemberTable: Sendable {
         for place in departed { enter(place) }
     }
 
-    /// Actors are drawn at random, so that their order tells about where to look: the first steps guess, the others halve.
     private func insertion(of actor: ActorID, in places: [Place]) -> Int {
-        var (low, high) = (0, places.count)
-        guard high > 64 else { return insertion(of: actor, in: places, from: low, to: high) }
-        // The first words between which that of the actor lies.
-        var (below, above): (UInt64, UInt64) = (0, .max)
-        for _ in 0..<4 where high - low > 8 && above > below {
-            // As far into what is left of the list as the actor is between the two. No more than the whole of it, so nothing overflows.
-            let share = (actor.high - below).multipliedFullWidth(by: UInt64(high - low))
-            let middle = Swift.min(low + Int((above - below).dividingFullWidth(share).quotient), high - 1)
-            let found = entries[Int(places[middle])].record.actor
-            if found < actor {
-                (low, below) = (middle + 1, found.high)
-            } else {
-                (high, above) = (middle, found.high)
-            }
-        }
-        return insertion(of: actor, in: places, from: low, to: high)
-    }
-
-    private func insertion(of actor: ActorID, in places: [Place], from first: Int, to last: Int) -> Int {
-        var (low, high) = (first, last)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[Int(places[middle])].record.actor < actor { low = middle + 1 } else { high = middle }
-        }
-        return low
+        actor.position(among: places.count) { entries[Int(places[$0])].record.actor }
     }
 
     /// Grows an array by a quarter instead of doubling it.

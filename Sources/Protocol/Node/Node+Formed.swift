@@ -20,6 +20,7 @@ extension Node {
     package mutating func know(_ members: [FormedMember], now: Instant) {
         var unheard: [Membership.Output] = []
         var room = configuration.limits.members - 1
+        membership.members.reserve(min(members.count, configuration.limits.members))
         for member in members where member.actor != configuration.actor && room > 0 {
             membership.adopt(member.claim, at: nil, isNews: false, now: now, into: &unheard)
             unheard.removeAll(keepingCapacity: true)

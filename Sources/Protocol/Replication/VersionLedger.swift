@@ -7,15 +7,18 @@
 /// An update costs what it touches, whatever else is known: the fingerprint is a sum over ranges, so only the ranges
 /// that went and came are hashed.
 public struct VersionLedger: Hashable, Sendable {
-    /// Looked up by key only; `order` gives the iteration that is the same everywhere.
-    private var entries: [ActorID: LedgerEntry] = [:]
+    /// Ascending. Copies of a ledger share it until they hear of another actor, so that n nodes that all write take 8 n² bytes.
     private var order: [ActorID] = []
+    /// `LedgerEntry.contiguous` of each.
+    private var contiguous: [UInt64] = []
+    /// The entries of which there is more to say than that.
+    private var details = SortedDictionary<ActorID, LedgerEntry>()
     /// The fingerprint's low halves, summed up by bucket of actors. Empty until anything is known.
     private var buckets: [UInt64] = []
     /// Digest of everything known; equal ledgers have equal fingerprints.
     public private(set) var fingerprint = Fingerprint.zero
     /// Actors of which more is known than the versions from 1 on, in ascending order.
-    private(set) var scattered: [ActorID] = []
+    var scattered: [ActorID] { details.keys }
 
     public typealias Entry = LedgerEntry
     public typealias Partial = PartialVersion
@@ -25,20 +28,34 @@ public struct VersionLedger: Hashable, Sendable {
     /// Actors of which anything is known, in ascending order.
     public var actors: [ActorID] { order }
 
-    public subscript(actor: ActorID) -> LedgerEntry? { entries[actor] }
+    public subscript(actor: ActorID) -> LedgerEntry? { position(of: actor).map(entry(at:)) }
+
+    /// What is known of the actor at a position of `actors`.
+    package func entry(at position: Int) -> LedgerEntry { details[order[position]] ?? LedgerEntry(contiguous: contiguous[position]) }
+
+    /// How many versions are complete, of all actors together. Wraps around.
+    package var completeCount: UInt64 { details.values.reduce(contiguous.reduce(0, &+)) { $0 &+ $1.beyond.count } }
 
     /// The highest known version of `actor`; 0 when nothing is known.
-    public func head(of actor: ActorID) -> UInt64 { entries[actor]?.head ?? 0 }
+    public func head(of actor: ActorID) -> UInt64 { self[actor]?.head ?? 0 }
 
     /// True when everything in the chunk is already on disk.
     public func contains(_ chunk: ChunkID) -> Bool {
-        guard let entry = entries[chunk.actor] else { return false }
-        if entry.isComplete(chunk.version) { return true }
-        return entry.partials[chunk.version]?.received.contains(chunk.sequences) ?? false
+        isComplete(chunk.actor, chunk.version) || details[chunk.actor]?.partials[chunk.version]?.received.contains(chunk.sequences) == true
     }
 
     /// True when the whole version is merged or known to be empty.
-    public func isComplete(_ actor: ActorID, _ version: UInt64) -> Bool { entries[actor]?.isComplete(version) ?? false }
+    public func isComplete(_ actor: ActorID, _ version: UInt64) -> Bool {
+        guard let position = position(of: actor) else { return false }
+        return version <= contiguous[position] ? version > 0 : details[actor]?.isComplete(version) == true
+    }
+
+    private func position(of actor: ActorID) -> Int? {
+        let position = insertion(of: actor)
+        return position < order.count && order[position] == actor ? position : nil
+    }
+
+    private func insertion(of actor: ActorID) -> Int { actor.position(among: order.count) { order[$0] } }
 
     /// Takes note of what the store has committed. Any range is accepted: version 0 does not exist and is left out, a
     /// chunk that contradicts what is buffered of its version is cut to fit. Returns false when nothing was new.
@@ -55,11 +72,18 @@ public struct VersionLedger: Hashable, Sendable {
     }
 
     private mutating func update(_ actor: ActorID, _ body: (inout LedgerEntry) -> Fingerprint) -> Bool {
-        let count = entries.count
-        var change = (before: false, after: false)
-        let difference = Self.changing(&entries[actor, default: LedgerEntry()], &change, body)
-        if change.before != change.after { setScattered(actor, change.after) }
-        if entries.count != count { order.insert(actor, at: order.partitioningIndex { $0 > actor }) }
+        let position = insertion(of: actor)
+        if position == order.count || order[position] != actor {
+            order.insert(actor, at: position)
+            contiguous.insert(0, at: position)
+        }
+        var entry = LedgerEntry(contiguous: contiguous[position])
+        // Taken out, so that its ranges are changed where they are.
+        let wasScattered = details[actor] != nil
+        if wasScattered { details.update(actor, initial: LedgerEntry()) { swap(&$0, &entry) } }
+        let difference = body(&entry)
+        contiguous[position] = entry.contiguous
+        if entry.isScattered || wasScattered { details[actor] = entry.isScattered ? entry : nil }
         guard difference != .zero else { return false }
         fingerprint += difference
         if buckets.isEmpty { buckets = Array(repeating: 0, count: Self.bucketCount) }
@@ -67,27 +91,14 @@ public struct VersionLedger: Hashable, Sendable {
         return true
     }
 
-    private mutating func setScattered(_ actor: ActorID, _ isScattered: Bool) {
-        let index = scattered.partitioningIndex { $0 >= actor }
-        if isScattered { scattered.insert(actor, at: index) } else { scattered.remove(at: index) }
-    }
-
-    private static func changing(
-        _ entry: inout LedgerEntry, _ isScattered: inout (before: Bool, after: Bool), _ body: (inout LedgerEntry) -> Fingerprint
-    ) -> Fingerprint {
-        isScattered.before = entry.isScattered
-        defer { isScattered.after = entry.isScattered }
-        return body(&entry)
-    }
-
     /// False when no actor has a gap.
-    public var mayHaveGaps: Bool { !scattered.isEmpty }
+    public var mayHaveGaps: Bool { !details.isEmpty }
 
     /// Whether all that `other` has is here, in part or complete.
     public func covers(_ other: VersionLedger) -> Bool {
-        other.order.allSatisfy { actor in
-            guard let there = other.entries[actor] else { return true }
-            let here = entries[actor] ?? LedgerEntry()
+        other.order.indices.allSatisfy { position in
+            let there = other.entry(at: position)
+            let here = self[other.order[position]] ?? LedgerEntry()
             if here == there { return true }
             return there.complete.ranges.allSatisfy { here.incomplete(in: $0).isEmpty }
                 && there.partials.allSatisfy { version, part in
@@ -97,7 +108,7 @@ public struct VersionLedger: Hashable, Sendable {
     }
 
     /// An actor's share in the low half of the fingerprint.
-    func digest(of actor: ActorID) -> UInt64 { entries[actor]?.fingerprint(of: actor).low ?? 0 }
+    func digest(of actor: ActorID) -> UInt64 { self[actor]?.fingerprint(of: actor).low ?? 0 }
 
     // MARK: Buckets
 
@@ -129,18 +140,19 @@ public struct VersionLedger: Hashable, Sendable {
 
     /// Traps when the parts that are kept up to date step by step differ from what they stand for. Costs the whole ledger.
     public func checkInvariants() {
-        precondition(order.count == entries.count, "the ledger's order and entries have the same actors")
+        precondition(order.count == contiguous.count, "every actor of the ledger has its number")
         var total = Fingerprint.zero
         var sums = Array(repeating: UInt64(0), count: Self.bucketCount)
         for (index, actor) in order.enumerated() {
             precondition(index == 0 || order[index - 1] < actor, "the ledger's actors ascend")
-            guard let entry = entries[actor] else { preconditionFailure("an ordered actor has an entry") }
+            let entry = entry(at: index)
+            precondition(entry.contiguous == contiguous[index], "an entry with details has the number of its actor")
             entry.checkInvariants()
             let part = entry.fingerprint(of: actor)
             total += part
             sums[Self.bucket(of: actor)] &+= part.low
         }
-        precondition(scattered == order.filter { self[$0]?.isScattered ?? false }, "the ledger lists its scattered entries")
+        precondition(details.allSatisfy { $0.value.isScattered && position(of: $0.key) != nil }, "details are of scattered entries")
         precondition(total == fingerprint, "the ledger's fingerprint is the sum over its ranges")
         precondition(buckets.isEmpty ? total == .zero : sums == buckets, "the ledger's buckets are sums over their actors")
     }
@@ -157,6 +169,8 @@ public struct LedgerEntry: Hashable, Sendable {
 
     /// Nothing is known.
     public init() {}
+
+    fileprivate init(contiguous: UInt64) { self.contiguous = contiguous }
 
     /// The complete versions.
     public var complete: IntervalSet {

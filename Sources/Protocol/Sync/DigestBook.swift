@@ -60,6 +60,6 @@ struct DigestBook: Sendable {
 
     /// Drops differences that have been made good meanwhile, and those of members that are gone.
     mutating func prune(members: MemberTable) {
-        differences = differences.filter { !covers($0.digest) && members.memberIndex(of: $0.actor) != nil }
+        differences = differences.filter { !covers($0.digest) && members.member($0.actor) != nil }
     }
 }

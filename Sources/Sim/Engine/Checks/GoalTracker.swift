@@ -18,8 +18,8 @@ package struct GoalTracker {
         var contiguous: [ActorID: UInt64] = [:]
         var seen: Set<Fingerprint> = []
         for ledger in ledgers where seen.insert(ledger.fingerprint).inserted {
-            for actor in ledger.actors {
-                guard let entry = ledger[actor] else { continue }
+            for (position, actor) in ledger.actors.enumerated() {
+                let entry = ledger.entry(at: position)
                 if entry.contiguous > contiguous[actor] ?? 0 { contiguous[actor] = entry.contiguous }
                 if !entry.beyond.isEmpty { union[actor, default: IntervalSet()].insert(entry.beyond) }
             }

@@ -106,6 +106,10 @@ extension Referee {
     package func sample(_ cluster: some ClusterView) -> Instant? {
         guard let recorder else { return nil }
         let up = cluster.observed.count(where: \.isUp)
+        // Counted; which ones are missing is for the checkers.
+        let wanted = preloadedVersions + metrics.versionsAcknowledged
+        // Of each machine, who writes there while it is up: not whoever did before the disk was wiped.
+        let running = cluster.observed.map { $0.isUp ? $0.identity : nil }
         var (right, all, live) = (0, 0, 0)
         var (worst, total) = (UInt64(0), UInt64(0))
         for index in recorder.observers {
@@ -114,13 +118,11 @@ extension Referee {
             var (present, wrong) = (0, 0)
             for member in cluster.observed[index].aliveMembers {
                 guard let number = cluster.node(of: member.actor), number != index else { continue }
-                let other = cluster.observed[number]
-                // Not whoever wrote there before the disk was wiped.
-                if other.isUp, other.identity == member.actor { present += 1 } else { wrong += 1 }
+                if running[number] == member.actor { present += 1 } else { wrong += 1 }
             }
             right += present
             all += up - 1 + wrong
-            let missing = Self.missing(in: ledger, of: preloadedVersions + metrics.versionsAcknowledged)
+            let missing = wanted - min(wanted, ledger.completeCount)
             worst = max(worst, missing)
             total += missing
         }
@@ -131,15 +133,5 @@ extension Referee {
                 missingMean: live == 0 ? 0 : total * 1_000 / UInt64(live), liveNodes: up))
         guard now.nanoseconds < recorder.duration else { return nil }
         return Instant(nanoseconds: min(recorder.duration, now.nanoseconds + recorder.interval))
-    }
-
-    /// How many of `wanted` versions a ledger does not have in full. Counts them; which ones is for the checkers.
-    private static func missing(in ledger: VersionLedger, of wanted: UInt64) -> UInt64 {
-        var known: UInt64 = 0
-        for actor in ledger.actors {
-            guard let entry = ledger[actor] else { continue }
-            known += entry.contiguous + entry.beyond.ranges.reduce(0) { $0 + UInt64($1.count) }
-        }
-        return wanted > known ? wanted - known : 0
     }
 }

@@ -3,6 +3,8 @@
 /// The first few of every 10 ms go at once, so that light load waits for nothing; the rest go together when those are over.
 struct Batches: Sendable {
     static let window = Duration.milliseconds(10)
+    /// For a member at which the chunks of a large region meet.
+    static let gatheringWindow = Duration.milliseconds(20)
     /// Chunks of a window that do not wait.
     static let promptLimit = 4
     /// Chunks that wait. With one more, none does.
@@ -17,10 +19,12 @@ struct Batches: Sendable {
     var deadline: Instant? { count > 0 ? windowEnd : nil }
 
     /// False when the chunk is to be sent now.
-    mutating func hold(_ payload: Payload, for route: ChunkRoute, now: Instant) -> Bool {
-        if now >= windowEnd, count == 0 { (windowEnd, prompt) = (now + Self.window, 0) }
-        prompt += 1
-        guard prompt > Self.promptLimit, count < Self.waitingLimit else { return false }
+    ///
+    /// - Parameter isGathered: it has come here to meet others, and waits in any case.
+    mutating func hold(_ payload: Payload, for route: ChunkRoute, isGathered: Bool, now: Instant) -> Bool {
+        if count == 0, isGathered || now >= windowEnd { (windowEnd, prompt) = (now + (isGathered ? Self.gatheringWindow : Self.window), 0) }
+        if !isGathered { prompt += 1 }
+        guard isGathered || prompt > Self.promptLimit, count < Self.waitingLimit else { return false }
         count += 1
         if let index = waiting.firstIndex(where: { $0.route == route }) {
             waiting[index].payloads.append(payload)

@@ -25,11 +25,19 @@ extension Broadcast {
     /// Does what a route says, now or with the next batch.
     mutating func take(_ route: ChunkRoute, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // What came together has waited already.
-        if payloads.count == 1, !payloads[0].isBulky, batches.hold(payloads[0], for: route, now: now) {
-            return sendBatches(now: now, context: context, into: &outputs)
+        if payloads.count == 1, !payloads[0].isBulky {
+            let isGathered = if case .span = route.duty { !route.isRepair && gathers(now: now) } else { false }
+            if batches.hold(payloads[0], for: route, isGathered: isGathered, now: now) {
+                return sendBatches(now: now, context: context, into: &outputs)
+            }
         }
         carryOut(route, for: payloads, now: now, context: context, into: &outputs)
     }
+
+    /// Whether all gateways of this region hand a span to the same member, so that their chunks go on together. Otherwise each has a member
+    /// of its own for it, which spreads the work, and brings every member two messages for each write in the cluster.
+    @inline(__always)
+    func gathers(now: Instant) -> Bool { map.local.count > 2 * configuration.fanout * configuration.fanout && flow.isDense(now: now) }
 
     mutating func sendBatches(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for (route, payloads) in batches.take(now: now, isUrgent: hasLeft) {
@@ -101,16 +109,17 @@ extension Broadcast {
             return
         }
         let parts = min(configuration.fanout, (indices.count - 1) / configuration.fanout + 1)
+        let isGathered = span == ChunkRoute.Span() && !parcel.isBulky && !route.isRepair && gathers(now: now)
         var own: ChunkRoute.Span?
         for part in 0..<parts {
             let (start, end) = (indices.lowerBound + indices.count * part / parts, indices.lowerBound + indices.count * (part + 1) / parts)
             let piece = ChunkRoute.Span(
                 start: part == 0 ? span.start : members[map.local[start]].record.actor,
                 end: part == parts - 1 ? span.end : members[map.local[end]].record.actor)
-            if (start..<end).contains(map.ownIndex) {
+            if (start..<end).contains(map.ownIndex), !isGathered {
                 own = piece
             } else {
-                hand(parcel, route.with(.span(piece)), now: now, context: context, into: &outputs)
+                hand(parcel, route.with(.span(piece)), isGathered: isGathered, now: now, context: context, into: &outputs)
             }
         }
         if let own { cover(own, with: parcel, route, now: now, context: context, into: &outputs) }
@@ -120,13 +129,13 @@ extension Broadcast {
 
     /// Gives a duty to the best member for it that has not been `tried`.
     private mutating func hand(
-        _ parcel: Parcel, _ route: ChunkRoute, after former: Handovers.Handover? = nil, now: Instant, context: NodeContext,
-        into outputs: inout [Output]
+        _ parcel: Parcel, _ route: ChunkRoute, after former: Handovers.Handover? = nil, isGathered: Bool = false, now: Instant,
+        context: NodeContext, into outputs: inout [Output]
     ) {
         let tried = former.map { $0.tried + [$0.member] } ?? []
         let mayDetour = former?.mayDetour ?? !route.isRepair
         guard tried.count <= configuration.graftAttempts,
-            let place = bearer(of: route, except: tried, mayDetour: mayDetour, now: now, members: context.members)
+            let place = bearer(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
         else {
             if former != nil { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
             return
@@ -165,7 +174,9 @@ extension Broadcast {
         }
     }
 
-    private func bearer(of route: ChunkRoute, except tried: [ActorID], mayDetour: Bool, now: Instant, members: MemberTable)
+    private func bearer(
+        of route: ChunkRoute, except tried: [ActorID], mayDetour: Bool, isGathered: Bool, now: Instant, members: MemberTable
+    )
         -> MemberTable.Place?
     {
         var choice = Choice(tried: tried, handovers: handovers, members: members, now: now)
@@ -173,8 +184,8 @@ extension Broadcast {
         case .none: return nil
         case .span(let span):
             let indices = map.indices(in: span, of: members)
-            // Every sender begins elsewhere, and always at the same member.
-            let start = Int(mixed(actor.high ^ actor.low) >> 32)
+            // Unless they gather, every sender begins elsewhere, and always at the same member.
+            let start = isGathered ? 0 : Int(mixed(actor.high ^ actor.low) >> 32)
             for isSuited in [true, false] {
                 for step in 0..<indices.count {
                     let index = indices.lowerBound + (start + step) % indices.count

@@ -5,10 +5,11 @@ extension Broadcast {
     mutating func enqueueAnnouncement(
         of id: ChunkID, to audience: Audience, now: Instant, members: MemberTable, into outputs: inout [Output]
     ) {
-        guard configuration.kind == .trees, let own = members.memberIndex(of: actor) else { return }
+        guard configuration.kind == .trees else { return }
         if audience == .neighbour {
             guard map.local.count > 1 else { return }
         } else if !isLearnt {
+            guard let own = members.memberIndex(of: actor) else { return }
             let tree = RingTree(members: members, own: own, origin: id.actor, fanout: configuration.fanout)
             guard !tree.lazyPositions.isEmpty || (audience == .children && !tree.eagerPositions.isEmpty) else { return }
         }
@@ -101,7 +102,7 @@ extension Broadcast {
     }
 
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        for id in list.ids where !context.isKnown(id) && cache[id] == nil {
+        for id in list.ids where !context.isKnown(id) && !cache.contains(id) {
             // In the regional trees a neighbour has told it: whatever is on its way is about as near.
             let isNear = id.isComplete && isRegional(among: context.members.count) && map.strangers == 0
             let delay = isNear ? handovers.patience(with: home, isCold: true) : nil

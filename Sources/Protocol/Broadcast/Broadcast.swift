@@ -54,6 +54,9 @@ public struct Broadcast: ~Copyable {
         case neighbour
     }
 
+    /// How long chunks are kept while they gather. Repairs come sooner, and the cache would be at its bound all the time.
+    private static let gatheredLifetime = Duration.milliseconds(1_500)
+
     let actor: ActorID
     var address: Address
     let envelope: Envelope
@@ -76,6 +79,7 @@ public struct Broadcast: ~Copyable {
     var isMapStale = true
     var handovers = Handovers()
     var batches = Batches()
+    var flow = ChunkFlow()
     var contacts = Contacts()
     /// Until then others may not know all members that this node knows.
     var unsettledUntil = Instant.zero
@@ -220,15 +224,17 @@ public struct Broadcast: ~Copyable {
         var reader = chunks
         var passing: [Payload] = []
         if head.count > 0 { refreshMap(context) }
+        let mark = head.route.mark
         for _ in 0..<head.count {
             let hops = try reader.readVarint()
             let encoded = try EncodedChunk(from: &reader)
             let isKnown = deliver(encoded, hops: hops, isRepair: head.route.isRepair, context: context, into: &outputs)
             let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
+            if !isKnown { flow.note(bytes: payload.bytes.count, now: now) }
             let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
             // Nobody will ask a leaf for what it has not announced.
-            guard head.route.duty != .none || isAnnounced || map.strangers > 0 else { continue }
-            if cache[payload.id] == nil {
+            guard mark != nil || isAnnounced || map.strangers > 0 else { continue }
+            if !cache.contains(payload.id) {
                 remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
                 if map.strangers > 0 {
                     pushing.append(payload)
@@ -237,7 +243,7 @@ public struct Broadcast: ~Copyable {
                     enqueueAnnouncement(of: payload.id, to: .neighbour, now: now, members: context.members, into: &outputs)
                 }
             }
-            if head.route.duty != .none, cache.markDone(payload.id, head.route) { passing.append(payload) }
+            if let mark, cache.markDone(payload.id, mark, in: head.route.tree) { passing.append(payload) }
         }
         if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
         guard let ticket = head.ticket else { return }
@@ -284,6 +290,7 @@ public struct Broadcast: ~Copyable {
     }
 
     private mutating func remember(_ payload: Payload, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
+        cache.lifetime = gathers(now: now) ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }

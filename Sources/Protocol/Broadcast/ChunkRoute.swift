@@ -33,17 +33,18 @@ struct ChunkRoute: Hashable, Sendable {
     /// Somebody before did not answer, and this is the way around it.
     var isRepair = false
 
-    /// Tells this duty from others; never 0.
-    var mark: UInt64 {
+    /// Tells this duty from others; never 0. Nil when there is nothing to do.
+    var mark: UInt32? {
         var hasher = Fingerprint.Hasher()
         switch duty {
-        case .none, .world: hasher.combine(duty == .world ? 1 : 0 as UInt64)
+        case .none: return nil
+        case .world: hasher.combine(1 as UInt64)
         case .region(let name): for word in [2, name] { hasher.combine(word) }
         case .span(let span):
             hasher.combine(span.start)
             hasher.combine(span.end ?? ActorID(high: .max, low: .max))
         }
-        return hasher.finish().low | 1
+        return UInt32(truncatingIfNeeded: hasher.finish().low) | 1
     }
 
     func with(_ duty: Duty) -> ChunkRoute { ChunkRoute(tree: tree, duty: duty, isRepair: isRepair) }

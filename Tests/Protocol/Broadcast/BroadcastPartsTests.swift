@@ -43,6 +43,26 @@ import Testing
         #expect(cache.count == 2)
     }
 
+    @Test("cache: however chunks come and go, it has the newest ones and no others", arguments: [5, 8, 64])
+    func model(limit: Int) {
+        var cache = PayloadCache(chunkLimit: limit, byteLimit: 1_000, lifetime: .seconds(9))
+        var random = Random(seed: UInt64(limit))
+        var kept: [ChunkID] = []
+        let versions = 1...UInt64(2 * limit)
+        for _ in 0..<600 {
+            let version = 1 + random.below(versions.upperBound)
+            if random.below(5) == 0 {
+                #expect(cache.dropOldest() == !kept.isEmpty)
+                kept = Array(kept.dropFirst())
+            } else {
+                _ = insert(&cache, version, bytes: 1)
+                if !kept.contains(Sample.id(1, version)) { kept = (kept + [Sample.id(1, version)]).suffix(limit) }
+            }
+            #expect(cache.names(since: .zero, limit: .max) == kept)
+            #expect(kept.allSatisfy(cache.contains) && versions.count { cache.contains(Sample.id(1, $0)) } == kept.count)
+        }
+    }
+
     @Test("cache: the same chunk twice is one chunk")
     func twice() {
         var cache = PayloadCache(chunkLimit: 3, byteLimit: 100, lifetime: .seconds(9))

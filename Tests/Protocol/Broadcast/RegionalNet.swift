@@ -96,6 +96,21 @@ final class RegionalNet {
         return hosts.indices.filter { $0 != origin }.map { other in last.flatMap { hosts[other].arrivals[$0.id] }.map { $0 - start } }
     }
 
+    /// The hosts but the `silent` ones take turns to write, 500 times a second, and everything follows.
+    func writeInTurn(versions count: Int, bytes: Int, silent: Set<Int> = []) {
+        (sent, measured) = ([], [])
+        let writers = hosts.indices.filter { !silent.contains($0) }
+        for turn in 0..<count {
+            versions += 1
+            let origin = writers[turn % writers.count]
+            hosts[origin].context.ledger.apply(.completed(Sample.actor(origin), versions: versions...versions))
+            let chunk = Sample.chunk(origin, versions, body: Array(repeating: 0, count: bytes))
+            hosts[origin].arrivals[chunk.id] = now + .milliseconds(2 * turn)
+            post(.committed([chunk]), to: origin, at: now + .milliseconds(2 * turn))
+        }
+        run()
+    }
+
     func handle(_ event: Broadcast.Event, at number: Int) {
         var outputs: [Broadcast.Output] = []
         hosts[number].machine.handle(event, now: now, context: hosts[number].context, into: &outputs)

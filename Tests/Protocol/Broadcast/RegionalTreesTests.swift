@@ -120,6 +120,24 @@ import Testing
         #expect(net.hosts.dropFirst().allSatisfy { $0.arrivals.count == 101 })
     }
 
+    @Test("regional trees: many small writes of many members meet on their way, large ones do not", arguments: [10, 3_000])
+    func gathering(bytes: Int) {
+        let net = RegionalNet(40, regions: 1)
+        net.writeInTurn(versions: 300, bytes: bytes)
+        #expect(net.hosts.allSatisfy { $0.arrivals.count == 300 })
+        #expect(net.sent.contains { $0.head?.count ?? 0 >= 8 } == (bytes == 10))
+    }
+
+    @Test("regional trees: when members at which writes meet are dead, one tree still reaches all others")
+    func deadGatherers() {
+        let net = RegionalNet(40, regions: 1) { $0.trees = 1 }
+        let dead = Set(0..<3)
+        net.isLost = { dead.contains($0.to) }
+        net.writeInTurn(versions: 300, bytes: 10, silent: dead)
+        #expect(net.hosts.dropFirst(3).allSatisfy { $0.arrivals.count == 300 })
+        #expect(net.sent.contains { $0.head?.count ?? 0 >= 8 })
+    }
+
     @Test("regional trees: a node that leaves keeps nothing back for a batch")
     func leaving() {
         let net = RegionalNet(30, regions: 3)

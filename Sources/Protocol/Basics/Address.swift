@@ -47,9 +47,7 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
 
     /// The host alone, without brackets.
     public var host: String {
-        if let ipv4 {
-            return "\(ipv4 >> 24).\(ipv4 >> 16 & 255).\(ipv4 >> 8 & 255).\(ipv4 & 255)"
-        }
+        if let ipv4 { return Self.dotted(ipv4, port: nil) }
         let groups =
             (0..<4).map { UInt16(truncatingIfNeeded: high >> (48 - 16 * $0)) }
             + (0..<4).map { UInt16(truncatingIfNeeded: low >> (48 - 16 * $0)) }
@@ -70,7 +68,27 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
         return best.isEmpty ? text(groups[...]) : text(groups[..<best.lowerBound]) + "::" + text(groups[best.upperBound...])
     }
 
-    public var description: String { ipv4 != nil ? "\(host):\(port)" : "[\(host)]:\(port)" }
+    public var description: String { ipv4.map { Self.dotted($0, port: port) } ?? "[\(host)]:\(port)" }
+
+    /// Without interpolation, which takes a fifth of the time that a list of members needs to be saved.
+    private static func dotted(_ ipv4: UInt32, port: UInt16?) -> String {
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 24) { text in
+            var start = text.count
+            func prepend(_ number: UInt32, behind mark: Unicode.Scalar) {
+                var rest = number
+                repeat {
+                    start -= 1
+                    text[start] = UInt8(ascii: "0") + UInt8(rest % 10)
+                    rest /= 10
+                } while rest > 0
+                start -= 1
+                text[start] = UInt8(ascii: mark)
+            }
+            if let port { prepend(UInt32(port), behind: ":") }
+            for byte in 0..<4 { prepend(ipv4 >> (8 * byte) & 255, behind: ".") }
+            return String(decoding: UnsafeBufferPointer(rebasing: text[(start + 1)...]), as: UTF8.self)
+        }
+    }
 
     public static func < (left: Address, right: Address) -> Bool {
         (left.high, left.low, left.port) < (right.high, right.low, right.port)

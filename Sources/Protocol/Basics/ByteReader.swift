@@ -42,7 +42,14 @@ public struct ByteReader: Sendable {
         try UInt64(littleEndian: read(count: 8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) })
     }
 
+    @inline(__always)
     public mutating func readVarint() throws(MalformedInput) -> UInt64 {
+        guard position < bytes.endIndex, bytes[position] < 0x80 else { return try readLongVarint() }
+        defer { position += 1 }
+        return UInt64(bytes[position])
+    }
+
+    private mutating func readLongVarint() throws(MalformedInput) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
@@ -67,10 +74,16 @@ public struct ByteReader: Sendable {
     }
 
     /// A slice of the input, without a copy.
+    @inline(__always)
     public mutating func read(count: Int) throws(MalformedInput) -> ArraySlice<UInt8> {
-        guard count >= 0, count <= remaining else { throw MalformedInput("truncated: \(count) bytes wanted, \(remaining) left") }
+        guard count >= 0, count <= remaining else { throw Self.truncated(count, remaining) }
         defer { position += count }
         return bytes[position..<(position + count)]
+    }
+
+    @inline(never)
+    private static func truncated(_ wanted: some BinaryInteger, _ left: Int) -> MalformedInput {
+        MalformedInput("truncated: \(wanted) bytes wanted, \(left) left")
     }
 
     /// Passes over `count` of the remaining bytes.
@@ -82,7 +95,7 @@ public struct ByteReader: Sendable {
     /// Bytes behind a varint length.
     public mutating func readBytes() throws(MalformedInput) -> ArraySlice<UInt8> {
         let count = try readVarint()
-        guard count <= UInt64(remaining) else { throw MalformedInput("truncated: \(count) bytes wanted, \(remaining) left") }
+        guard count <= UInt64(remaining) else { throw Self.truncated(count, remaining) }
         return try read(count: Int(count))
     }
 

@@ -57,8 +57,7 @@ public struct ByteWriter: Sendable {
 
     /// Sixteen bytes in network order.
     public mutating func write(_ actor: ActorID) {
-        withUnsafeBytes(of: actor.high.bigEndian) { bytes.append(contentsOf: $0) }
-        withUnsafeBytes(of: actor.low.bigEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: (actor.high.bigEndian, actor.low.bigEndian)) { bytes.append(contentsOf: $0) }
     }
 
     /// Sixteen bytes in network order.
@@ -67,18 +66,17 @@ public struct ByteWriter: Sendable {
     /// 4 or 6, then the 4 or 16 bytes of the address, then the port, all in network order.
     public mutating func write(_ address: Address) {
         if let ipv4 = address.ipv4 {
-            bytes.append(4)
-            withUnsafeBytes(of: ipv4.bigEndian) { bytes.append(contentsOf: $0) }
-        } else {
-            bytes.append(6)
-            write(ActorID(high: address.high, low: address.low))
+            let word = 4 << 56 | UInt64(ipv4) << 24 | UInt64(address.port) << 8
+            return withUnsafeBytes(of: word.bigEndian) { bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<7])) }
         }
+        bytes.append(6)
+        write(ActorID(high: address.high, low: address.low))
         withUnsafeBytes(of: address.port.bigEndian) { bytes.append(contentsOf: $0) }
     }
 
     /// A record: a varint length, then what `body` writes. Readers skip what they do not know at its end.
     public mutating func writeRecord(_ body: (inout ByteWriter) -> Void) {
-        // Written in place, behind room for a length of one byte; a longer one is rare and moves the body.
+        // Written in place, behind room for a length of one byte; a longer one moves the body.
         let start = bytes.count
         bytes.append(0)
         body(&self)
@@ -87,9 +85,11 @@ public struct ByteWriter: Sendable {
             bytes[start] = UInt8(truncatingIfNeeded: length)
             return
         }
-        var prefix = ByteWriter()
-        prefix.writeVarint(UInt64(length))
-        bytes.replaceSubrange(start...start, with: prefix.bytes)
+        bytes[start] = UInt8(truncatingIfNeeded: length) | 0x80
+        guard length >= 0x4000 else { return bytes.insert(UInt8(length >> 7), at: start + 1) }
+        var rest = ByteWriter()
+        rest.writeVarint(UInt64(length >> 7))
+        bytes.insert(contentsOf: rest.bytes, at: start + 1)
     }
 
     /// Replaces a byte that was written before.

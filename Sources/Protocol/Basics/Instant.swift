@@ -52,6 +52,11 @@ extension Duration {
     /// As the standard library's, without a call for each 128-bit multiplication; this cannot overflow.
     public static func nanoseconds(_ count: Int64) -> Duration { Duration(attoseconds: Int128(count) &* 1_000_000_000) }
 
+    /// As the standard library's, which is generic and takes 400 instructions to convert the number.
+    package static func * (left: Duration, right: Int) -> Duration { Duration(attoseconds: left.attoseconds * Int128(right)) }
+
+    package static func / (left: Duration, right: Int) -> Duration { Duration(attoseconds: left.attoseconds / Int128(right)) }
+
     /// Whole milliseconds, rounded towards zero.
     public var milliseconds: Int64 { nanoseconds / 1_000_000 }
 }

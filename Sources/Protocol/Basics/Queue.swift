@@ -46,3 +46,13 @@ public struct Queue<Element>: RandomAccessCollection {
 }
 
 extension Queue: Sendable where Element: Sendable {}
+
+extension Array {
+    /// Takes the elements out in order. Each is moved, where a loop would copy it and `removeAll` then destroy it.
+    @inline(__always)
+    mutating func drain(_ body: (Element) throws -> Void) rethrows {
+        // An array would copy what it swaps.
+        if count > 1 { withUnsafeMutableBufferPointer { $0.reverse() } }
+        while let element = popLast() { try body(element) }
+    }
+}

@@ -35,16 +35,15 @@ public struct Effects: Sendable {
     /// Hands the effects over in order and empties the buffer, keeping its memory.
     public mutating func drain(_ body: (Effect) throws -> Void) rethrows {
         defer {
-            items.removeAll(keepingCapacity: true)
+            if !items.isEmpty { items.removeAll(keepingCapacity: true) }
             if !news.isEmpty { news.removeAll(keepingCapacity: true) }
         }
-        for effect in items { try body(effect) }
+        try items.drain(body)
     }
 
     /// As above, and then the news.
     package mutating func drain(_ body: (Effect) -> Void, thenNews hear: (News) -> Void) {
-        for effect in items { body(effect) }
-        items.removeAll(keepingCapacity: true)
+        items.drain(body)
         guard !news.isEmpty else { return }
         for item in news { hear(item) }
         news.removeAll(keepingCapacity: true)

@@ -91,7 +91,7 @@ extension Node {
     mutating func tellDigest(now: Instant) {
         guard membership.digest != ledger.fingerprint else { return }
         membership.digest = ledger.fingerprint
-        toSync(.ledgerChanged, now)
+        sync.ledgerChanged(to: ledger.fingerprint, now: now, into: &syncOutputs)
     }
 }
 

@@ -234,7 +234,7 @@ public struct Node: ~Copyable {
     private mutating func routeMembership(now: Instant, into effects: inout Effects) {
         guard !membershipOutputs.isEmpty else { return }
         var outputs = take(&membershipOutputs)
-        for output in outputs {
+        outputs.drain { output in
             switch output {
             case .sendDatagram(let address, let bytes): effects.append(.sendDatagram(to: address, bytes: bytes))
             case .sendMessage(let address, let bytes): effects.append(.sendMessage(to: address, bytes: bytes))
@@ -258,15 +258,15 @@ public struct Node: ~Copyable {
     private mutating func routeBroadcast(now: Instant, into effects: inout Effects) {
         guard !broadcastOutputs.isEmpty else { return }
         var outputs = take(&broadcastOutputs)
-        for output in outputs {
+        outputs.drain { output in
             switch output {
             case .sendMessage(let address, let bytes): effects.append(.sendMessage(to: address, bytes: bytes))
             case .arrived(let chunk, let hops, let isGraft):
                 if sync.catchUp.contains(chunk.id) {
                     effects.append(.measure(.duplicate(chunk.id)))
-                    continue
+                    return
                 }
-                guard sync.keep(chunk, ledger: ledger, now: now) || offer(chunk, into: &effects) else { continue }
+                guard sync.keep(chunk, ledger: ledger, now: now) || offer(chunk, into: &effects) else { return }
                 effects.append(.measure(.delivered(chunk.id, hops: hops)))
                 if isGraft { effects.append(.measure(.repaired(chunk.id))) }
             case .asked(let list): confirmations.asked(list, ledger: ledger, now: now, into: &effects)
@@ -289,7 +289,7 @@ public struct Node: ~Copyable {
     private mutating func routeSync(into effects: inout Effects) {
         guard !syncOutputs.isEmpty else { return }
         var outputs = take(&syncOutputs)
-        for output in outputs {
+        outputs.drain { output in
             switch output {
             case .openSession(let id, let address): effects.append(.openSession(id, to: address))
             case .write(let id, let bytes): effects.append(.writeSession(id, bytes: bytes))
@@ -337,8 +337,7 @@ private func take<Output>(_ outputs: inout [Output]) -> [Output] {
     return taken
 }
 
-/// Keeps the memory of a handled buffer, unless routing has filled the other one meanwhile.
+/// Keeps the memory of a drained buffer, unless it is large or routing has filled the other one meanwhile.
 private func giveBack<Output>(_ handled: inout [Output], to outputs: inout [Output]) {
-    handled.removeAll(keepingCapacity: handled.capacity <= 1_024)
-    if outputs.isEmpty { swap(&handled, &outputs) }
+    if outputs.isEmpty, handled.capacity <= 1_024 { swap(&handled, &outputs) }
 }

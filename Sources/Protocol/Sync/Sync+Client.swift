@@ -121,10 +121,10 @@ extension Sync {
     }
 
     /// Something has come that the store has not been given, or not noted as given.
-    var keepsBack: Bool { !catchUp.isEmpty || !released.isEmpty }
+    @inline(__always) var keepsBack: Bool { !catchUp.isEmpty || !released.isEmpty }
 
-    /// True when a session could ask on, or finish, if the queue before the store has room.
-    var isHolding: Bool {
+    /// True when a session could ask on, or finish, if the queue before the store has room. Asked after each event: a call would copy `Sync`.
+    @inline(__always) var isHolding: Bool {
         keepsBack
             || own.contains { session in
                 if case .holding = session.state { true } else { false }

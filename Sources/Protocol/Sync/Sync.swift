@@ -149,8 +149,7 @@ public struct Sync: ~Copyable {
         case .memberUp(let peer):
             memberUp(peer, now: now, into: &outputs)
         case .ledgerChanged:
-            book.cover(context.ledger.fingerprint)
-            shortenPause(now: now, into: &outputs)
+            ledgerChanged(to: context.ledger.fingerprint, now: now, into: &outputs)
         case .storeFailed:
             storeFailed(now: now, into: &outputs)
         case .schemaChanged:
@@ -243,7 +242,8 @@ public struct Sync: ~Copyable {
     }
 
     /// Something new is on disk, so the pauses that fruitless sessions made long are over.
-    private mutating func shortenPause(now: Instant, into outputs: inout [Output]) {
+    mutating func ledgerChanged(to digest: Fingerprint, now: Instant, into outputs: inout [Output]) {
+        book.cover(digest)
         guard round.pause > configuration.minimumInterval else { return }
         round.pause = configuration.minimumInterval
         if !book.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }

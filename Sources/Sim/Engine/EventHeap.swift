@@ -72,11 +72,16 @@ package struct EventHeap<Payload> {
 
     /// Takes the first entry out; nil when there is none.
     package mutating func pop() -> (time: Int64, payload: Payload)? {
-        guard let first = isLateFirst ? Self.sink(&late) : near.popLast() else { return nil }
+        firstTime.map { ($0, removeFirst()) }
+    }
+
+    /// Takes the first entry out, which must be there.
+    package mutating func removeFirst() -> Payload {
+        let first = isLateFirst ? Self.sink(&late) : near.removeLast()
         guard let payload = payloads[Int(first.slot)].take() else { preconditionFailure("an entry of the queue without a payload") }
         free.append(first.slot)
         if near.isEmpty { turn() }
-        return (first.time, payload)
+        return payload
     }
 
     private mutating func place(_ key: Key) {

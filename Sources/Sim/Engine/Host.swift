@@ -18,7 +18,7 @@ package final class Host {
     package let index: Int
     package let address: Address
     /// Another one once the disk has been wiped.
-    package var identity: ActorID
+    @exclusivity(unchecked) package var identity: ActorID
     package let bootstrap: [Address]
     /// Name of the in-memory database, unique in this process.
     let storeName: String
@@ -31,11 +31,11 @@ package final class Host {
     @exclusivity(unchecked) package var life = 0
     @exclusivity(unchecked) package var process: Process?
     /// When the present process was started.
-    package var upSince = Instant.zero
+    @exclusivity(unchecked) package var upSince = Instant.zero
     /// Crash faults that hold the machine down at present.
     var heldDownBy = 0
     /// Faults that make the machine stand still at present.
-    package var pausedBy = 0
+    @exclusivity(unchecked) package var pausedBy = 0
     /// The strikes that do either.
     var holders: [Int] = []
     /// The strikes that make the process slow, and those that make its disk fail or wait.
@@ -63,7 +63,7 @@ package final class Host {
     /// The disk was full when it came.
     var lacksRoomForSchema = false
     /// The wire version of the present process, and of the next one.
-    package var wire = WireVersion.own
+    @exclusivity(unchecked) package var wire = WireVersion.own
     var nextWire = WireVersion.own
     /// Sessions that have brought something to a process of another major version.
     var heardSessions: Set<SessionID> = []
@@ -91,9 +91,9 @@ package final class Host {
     package var writer: Int
     static let databasePath = "state.db"
     /// When the disk has written everything that it was given.
-    var diskFree = Instant.zero
+    @exclusivity(unchecked) var diskFree = Instant.zero
     /// Draws the disk's latencies.
-    var diskRandom: Random
+    @exclusivity(unchecked) var diskRandom: Random
     /// Draws the times of the transport.
     @exclusivity(unchecked) private var transportRandom: Random
     private(set) var nodeRandom: Random

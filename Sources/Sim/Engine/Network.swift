@@ -61,6 +61,9 @@ package struct Network {
         partitions.removeAll { $0.occurrence == occurrence }
     }
 
+    /// False spares each message the questions below, for which the network would be copied.
+    var hasCuts: Bool { !partitions.isEmpty }
+
     /// True when what `from` sends does not reach `to`.
     package func isCut(from: Int, to: Int) -> Bool {
         for (_, partition) in partitions where partition.cuts(from: from, to: to) { return true }

@@ -13,7 +13,7 @@ extension Simulation {
             referee.metrics.unroutable += 1
             return
         }
-        if network.isCut(from: host.index, to: to) {
+        if network.hasCuts, network.isCut(from: host.index, to: to) {
             referee.metrics.datagramsCut += 1
             if hosts[to].isUp { network.noteCut(from: host.index, to: to) }
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
@@ -128,9 +128,9 @@ extension Simulation {
         var next: Instant?
         if !connections[index].isEstablished, let refused = refusals[.init(connection: index, host: host.index)], refused.notBefore > now {
             next = refused.notBefore
-        } else if peer.isUp, peer.pausedBy == 0, network.isRefused(between: host.index, and: to) {
+        } else if peer.isUp, peer.pausedBy == 0, network.hasCuts, network.isRefused(between: host.index, and: to) {
             next = refuse(index, from: host, to: peer)
-        } else if peer.isUp, peer.pausedBy == 0, !network.isCut(between: host.index, and: to) {
+        } else if peer.isUp, peer.pausedBy == 0, !network.hasCuts || !network.isCut(between: host.index, and: to) {
             if connections[index].isEstablished, connections[index].life(of: to) != peer.life {
                 // The new process knows nothing of this connection and says so.
                 lose(index, initiator: nil)

@@ -17,7 +17,7 @@ public final class Simulation {
     @exclusivity(unchecked) package var network: Network
     @exclusivity(unchecked) package var hosts: [Host] = []
     /// Numbers of hosts by identity.
-    package var hostOf: [ActorID: Int] = [:]
+    @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
     package internal(set) var faults: FaultPlan
     package var workloads: WorkloadPlan
     @exclusivity(unchecked) package var trace = TraceHash()
@@ -47,7 +47,7 @@ public final class Simulation {
     /// Copies of disks for faults that put them back, by the mark of the fault and by node.
     var backups: [UInt64: [Int: DiskCopy]] = [:]
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
-    var refusals = Refusals()
+    @exclusivity(unchecked) var refusals = Refusals()
     @exclusivity(unchecked) package var sessions = SessionTable()
     /// Seeds the cuts of session bytes.
     @exclusivity(unchecked) var cutSeed: UInt64
@@ -62,12 +62,12 @@ public final class Simulation {
     /// Made with the first database in memory.
     package var template: StoreTemplate?
     /// What every node handled and wanted; nil unless somebody wants to replay single nodes.
-    var nodeLogs: NodeLogs?
+    @exclusivity(unchecked) var nodeLogs: NodeLogs?
 
     /// Some machine is a copy of another one, or will be.
     let hasClones: Bool
     /// Some process speaks, or has spoken, another wire version than this build's.
-    var speaksOtherWires = false
+    @exclusivity(unchecked) var speaksOtherWires = false
     /// Draws what only a later build says.
     var wireRandom: Random
 
@@ -168,9 +168,9 @@ public final class Simulation {
 
     /// Lets everything happen that happens until `end`, inclusive.
     package func advance(to end: Instant) {
-        while let time = heap.firstTime, time <= end.nanoseconds, let (_, happening) = heap.pop() {
+        while let time = heap.firstTime, time <= end.nanoseconds {
             clock.now = Instant(nanoseconds: time)
-            process(happening)
+            process(heap.removeFirst())
             referee.recorder?.traced(trace.digest)
         }
         clock.now = end
@@ -243,7 +243,7 @@ public final class Simulation {
             if events % Self.invariantStride == 0 { process.node.checkInvariants() }
         #endif
         let news = effects.news
-        if effects.isEmpty { effects.drain { _ in } } else { perform(for: host) }
+        if !effects.isEmpty { perform(for: host) } else if !news.isEmpty { effects.drain { _ in } }
         for item in news { hear(item, at: host) }
     }
 
@@ -257,7 +257,6 @@ public final class Simulation {
 
     /// Does what the node of `host` wants, in order. Whatever follows from it waits in the heap: nothing is handled in between.
     private func perform(for host: Host) {
-        guard !effects.isEmpty else { return }
         let now = clock.now
         // Taken out for the duration, so that the buffer is not accessed twice at the same time; its memory comes back.
         var effects = Effects()

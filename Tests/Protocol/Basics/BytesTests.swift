@@ -144,6 +144,12 @@ import Testing
         #expect(!refuses([9]) { _ = try $0.readCount(limit: 9, of: "a test") })
     }
 
+    @Test("bytes: a record is its length and its body, however long", arguments: [0, 127, 128, 16_383, 16_384, 2_097_152])
+    func recordLengths(count: Int) {
+        let body = [UInt8](repeating: 7, count: count)
+        #expect(written { $0.writeRecord { $0.write(contentsOf: body) } } == written { $0.writeBytes(body) })
+    }
+
     @Test("bytes: a record's reader may leave what it does not know")
     func record() throws {
         var reader = ByteReader(

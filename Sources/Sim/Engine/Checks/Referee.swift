@@ -30,7 +30,7 @@ package final class Referee {
     /// What the strikes of faults changed; nil where the engine does not know.
     package var marks: StrikeMarks?
     /// Nil in a run that nobody wants a report page of.
-    package var recorder: RunRecorder?
+    @exclusivity(unchecked) package var recorder: RunRecorder?
 
     /// How often the invariants of `always` are looked at, one node at a time.
     package static let lookInterval: Duration = .seconds(1)

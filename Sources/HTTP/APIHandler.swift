@@ -7,7 +7,7 @@ import PatinaWeb
 /// Answers the requests of the HTTP API: checks who asks, finds the route, and sheds what is too much.
 ///
 /// It is called where connections are served, so nothing here waits: data comes back on the threads that have it.
-final class APIHandler: WebHandler {
+final class APIHandler: AnyThreadHandler {
     let backend: any AgentBackend
     /// The same, where there are named tokens and it can hold them to their rights.
     let restricting: (any Restricting)?

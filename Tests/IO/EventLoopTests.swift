@@ -138,4 +138,27 @@ private actor Resident {
         #expect(readiness[2].contains(.hungUp))
         await loop.stop()
     }
+
+    @Test("event loop: work that was left keeps its place before what follows, and is done when the loop is woken for it")
+    func left() async throws {
+        let loop = try EventLoop.start(named: "test")
+        let seen = Monitor<[Int]>([])
+        for round in 0..<200 {
+            let done = OneShot<Void>()
+            loop.leave { seen.withLock { $0.append(2 * round) } }
+            let last: @Sendable () -> Void = {
+                seen.withLock { $0.append(2 * round + 1) }
+                done.complete(())
+            }
+            if round.isMultiple(of: 2) {
+                loop.execute(last)
+            } else {
+                loop.leave(last)
+                loop.wakeForWork()
+            }
+            try #require(await done.wait(atMost: .seconds(60)) != nil)
+        }
+        #expect(seen.withLock { $0 } == Array(0..<400))
+        await loop.stop()
+    }
 }

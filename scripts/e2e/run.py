@@ -48,6 +48,7 @@ import migrating  # noqa: E402
 import misfortunes  # noqa: E402
 import newcomer  # noqa: E402
 import newer_sql  # noqa: E402
+import one_client  # noqa: E402
 import overview  # noqa: E402
 import pages  # noqa: E402
 import pauses  # noqa: E402
@@ -81,7 +82,7 @@ from harness import Failure, Workspace  # noqa: E402
 MODULES = [
     overview, pages,
     overview,
-    newcomer,
+    newcomer, one_client,
     command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
     consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
     live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,

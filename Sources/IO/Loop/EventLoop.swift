@@ -35,12 +35,12 @@ public final class EventLoop: @unchecked Sendable {
     private let ended = OneShot<Void>()
 
     // What only the thread touches.
-    private var local: [Work] = []
-    private var deadlines = DeadlineHeap<Deadline>()
+    @exclusivity(unchecked) private var local: [Work] = []
+    @exclusivity(unchecked) private var deadlines = DeadlineHeap<Deadline>()
     private var cancelledDeadlines = 0
-    private var watches: [Watch?] = []
+    @exclusivity(unchecked) private var watches: [Watch?] = []
     private var nextWatch: UInt32 = 0
-    private var clock = LoopClock()
+    @exclusivity(unchecked) private var clock = LoopClock()
 
     /// Starts a loop on a thread of its own, which runs until `stop()`.
     ///
@@ -91,6 +91,22 @@ public final class EventLoop: @unchecked Sendable {
 
     /// Does `work` on the loop, after what was handed over before; never at once. After `stop()` it is dropped.
     public func execute(_ work: @escaping @Sendable () -> Void) { _ = add(.closure(work)) }
+
+    /// As `execute`, but the loop is not woken: the work is done when it is next awake, or after `wakeForWork()`.
+    package func leave(_ work: @escaping @Sendable () -> Void) {
+        if isCurrent { return local.append(.closure(work)) }
+        inbox.withLock { inbox in if !inbox.isStopped { inbox.work.append(.closure(work)) } }
+    }
+
+    /// Has the loop do what was left for it.
+    package func wakeForWork() {
+        let mustWake = inbox.withLock { inbox in
+            guard inbox.isAsleep, !inbox.work.isEmpty else { return false }
+            inbox.isAsleep = false
+            return true
+        }
+        if mustWake { wake() }
+    }
 
     /// Does `work` on the loop and returns its result. The loop must not be stopped meanwhile.
     public func submit<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
@@ -170,15 +186,15 @@ public final class EventLoop: @unchecked Sendable {
         precondition(watches[index] == nil, "a descriptor is watched once")
         nextWatch &+= 1
         let watch = Watch(loop: self, descriptor: descriptor, number: nextWatch, interest: interest, handler)
-        try control(EPOLL_CTL_ADD, watch)
+        try control(EPOLL_CTL_ADD, watch, interest)
         watches[index] = watch
         return watch
     }
 
-    func change(_ watch: Watch) {
-        preconditionCurrent()
+    /// From any thread.
+    func change(_ watch: Watch, to interest: Readiness) {
         do {
-            try control(EPOLL_CTL_MOD, watch)
+            try control(EPOLL_CTL_MOD, watch, interest)
         } catch {
             preconditionFailure("a watched descriptor was closed before its watch was cancelled: \(error)")
         }
@@ -191,9 +207,9 @@ public final class EventLoop: @unchecked Sendable {
         _ = epoll_ctl(poll, EPOLL_CTL_DEL, watch.descriptor, &event)
     }
 
-    private func control(_ operation: CInt, _ watch: Watch) throws(SystemError) {
+    private func control(_ operation: CInt, _ watch: Watch, _ interest: Readiness) throws(SystemError) {
         let identity = UInt64(watch.number) << 32 | UInt64(UInt32(bitPattern: watch.descriptor))
-        var event = epoll_event(events: watch.interest.events, data: epoll_data_t(u64: identity))
+        var event = epoll_event(events: interest.events, data: epoll_data_t(u64: identity))
         guard epoll_ctl(poll, operation, watch.descriptor, &event) == 0 else { throw SystemError("epoll_ctl") }
     }
 

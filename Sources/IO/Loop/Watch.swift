@@ -48,8 +48,15 @@ public final class Watch {
 
     /// What is waited for. A descriptor that is ready for something that nobody does keeps the loop busy: ask only for what is wanted.
     public var interest: Readiness {
-        didSet { if interest != oldValue, !isCancelled { loop.change(self) } }
+        didSet {
+            guard interest != oldValue, !isCancelled else { return }
+            loop.preconditionCurrent()
+            loop.change(self, to: interest)
+        }
     }
+
+    /// Leaves what is readable to another thread, or takes that back. From any thread, while the loop does not touch this watch.
+    package func setLent(_ isLent: Bool) { loop.change(self, to: isLent ? interest.subtracting(.readable) : interest) }
 
     /// The handler is not called any more; the descriptor may be closed.
     public func cancel() {

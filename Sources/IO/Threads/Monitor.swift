@@ -9,7 +9,7 @@ import PatinaProtocol
 /// Unchecked because the compiler cannot see that `mutex` guards `value`: every access to it is inside `withLock` or
 /// `wait`, and nothing that is not `Sendable` goes in or out.
 public final class Monitor<Value: Sendable>: @unchecked Sendable {
-    private var value: Value
+    @usableFromInline @exclusivity(unchecked) var value: Value
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
     private let condition: UnsafeMutablePointer<pthread_cond_t>
 
@@ -36,6 +36,7 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
     }
 
     /// Runs `body` with exclusive access.
+    @inlinable
     public func withLock<Result: Sendable>(_ body: (inout Value) -> Result) -> Result {
         lock()
         defer { unlock() }
@@ -43,37 +44,44 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
     }
 
     /// As `withLock`, then wakes one waiting thread.
+    @inlinable
     public func withLockSignalling<Result: Sendable>(_ body: (inout Value) -> Result) -> Result {
         lock()
         // After the lock is free, or the thread would wake only to wait for it.
         defer {
             unlock()
-            pthread_cond_signal(condition)
+            signal()
         }
         return body(&value)
     }
 
+    /// Wakes one waiting thread, for a change that was made under the lock.
+    package func wakeOne() { signal() }
+
     /// As `withLock`, then wakes all waiting threads.
+    @inlinable
     public func withLockBroadcasting<Result: Sendable>(_ body: (inout Value) -> Result) -> Result {
         lock()
         defer {
             unlock()
-            pthread_cond_broadcast(condition)
+            broadcast()
         }
         return body(&value)
     }
 
     /// Blocks the calling thread until `body` gives something; it is asked again after each signal.
+    @inlinable
     public func wait<Result: Sendable>(_ body: (inout Value) -> Result?) -> Result {
         lock()
         defer { unlock() }
         while true {
             if let result = body(&value) { return result }
-            Self.check(pthread_cond_wait(condition, mutex), "pthread_cond_wait")
+            waitForSignal()
         }
     }
 
     /// As `wait`, but gives up at the deadline that `body` names, and asks once more; nil when that gave nothing either.
+    @inlinable
     public func waitWithDeadline<Result: Sendable>(_ body: (inout Value) -> Outcome<Result>) -> Result? {
         lock()
         defer { unlock() }
@@ -82,7 +90,7 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
             case .done(let result):
                 return result
             case .waiting(nil):
-                Self.check(pthread_cond_wait(condition, mutex), "pthread_cond_wait")
+                waitForSignal()
             case .waiting(let deadline?):
                 guard waitForSignal(until: deadline) else {
                     if case .done(let result) = body(&value) { return result }
@@ -93,14 +101,19 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
     }
 
     /// What a waiting thread found.
-    public enum Outcome<Result: Sendable> {
+    public enum Outcome<Result: Sendable>: Sendable {
         case done(Result)
         /// Nothing yet; wait until the deadline, or for ever.
         case waiting(until: Instant?)
     }
 
+    @usableFromInline func signal() { pthread_cond_signal(condition) }
+    @usableFromInline func broadcast() { pthread_cond_broadcast(condition) }
+    @usableFromInline func waitForSignal() { Self.check(pthread_cond_wait(condition, mutex), "pthread_cond_wait") }
+
     /// False when the deadline passed first.
-    private func waitForSignal(until deadline: Instant) -> Bool {
+    @usableFromInline
+    func waitForSignal(until deadline: Instant) -> Bool {
         var time = timespec(
             tv_sec: Int(deadline.nanoseconds / 1_000_000_000), tv_nsec: Int(deadline.nanoseconds % 1_000_000_000))
         let code = pthread_cond_timedwait(condition, mutex, &time)
@@ -109,8 +122,8 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         return true
     }
 
-    private func lock() { Self.check(pthread_mutex_lock(mutex), "pthread_mutex_lock") }
-    private func unlock() { Self.check(pthread_mutex_unlock(mutex), "pthread_mutex_unlock") }
+    @usableFromInline func lock() { Self.check(pthread_mutex_lock(mutex), "pthread_mutex_lock") }
+    @usableFromInline func unlock() { Self.check(pthread_mutex_unlock(mutex), "pthread_mutex_unlock") }
 
     private static func check(_ code: Int32, _ call: StaticString) {
         precondition(code == 0, "\(call) failed with \(code): a lock was used in a way that cannot happen")

@@ -46,6 +46,7 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     let loop: EventLoop
+    private let commits: CommitCall
     /// Completed when the farewell is on its way.
     let left = OneShot<Void>()
     /// Where others reach this node; nil before the start. For any thread.
@@ -89,6 +90,7 @@ final class NodeDriver: @unchecked Sendable {
     init(_ configuration: RuntimeConfiguration, loop: EventLoop, logger: Logger) {
         self.configuration = configuration
         self.loop = loop
+        commits = CommitCall(loop)
         self.logger = logger
         leads = ClockLeads(configuration.troubles)
     }
@@ -111,6 +113,7 @@ final class NodeDriver: @unchecked Sendable {
         let notes = MemberNotes(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
         history = MemberHistory(notes: notes, wallClock: configuration.store.wallClock)
         start.readers.source.show(notes)
+        start.writer.tell { [commits] in $0.answered = { commits.ring() } }
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
@@ -219,6 +222,7 @@ final class NodeDriver: @unchecked Sendable {
         watch?.writes.succeeded()
         watch?.counters.versionsCommitted += 1
         deliverWritten(.transactionCommitted(chunks))
+        commits.heard(isAlone: isAlone)
     }
 
     private func stored(

@@ -223,10 +223,10 @@ public final class NodeRuntime: AgentBackend {
         writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self, driver] result in
             if case .failure(let error) = result { refusedWrites.withLock { $0[NodeFigures.Refusal(error), default: 0] += 1 } }
             answer(result)
-            // Here, so that the cluster hears of the commits in their order.
+            // Here, so that the cluster hears of the commits in their order. The loop is woken by a `CommitCall`.
             switch result {
             case .success(let outcome):
-                if !outcome.chunks.isEmpty { driver.loop.execute { driver.transactionCommitted(outcome.chunks) } }
+                if !outcome.chunks.isEmpty { driver.loop.leave { driver.transactionCommitted(outcome.chunks) } }
             case .failure(let error):
                 if error.isOutOfSpace || error.isLocked { driver.loop.execute { driver.writeFailed("\(error)") } }
             }

@@ -66,6 +66,7 @@ extension ReaderPool {
                 let isCrowded = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved
                 endResting(&state, now, patience: isCrowded ? bounds.pressedPatience : bounds.patience)
                 let expired = takeExpired(&state, now)
+                if state.idleThreads < state.jobs { state.recallThread() }
                 let isClose = state.jobs > 0 || isBusy
                 idleLooks = isClose ? 0 : idleLooks + 1
                 state.supervision = isClose ? .close : state.open.isEmpty ? state.supervision : .slow

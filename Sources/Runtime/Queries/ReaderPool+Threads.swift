@@ -6,9 +6,13 @@ import PatinaStore
 final class ReaderThread: @unchecked Sendable {
     var number: ThreadNumber?
     /// Since when it does what it does; nil while it waits.
-    var since: Instant?
+    @exclusivity(unchecked) var since: Instant?
     /// It gives way to others, because its job takes long. Nobody can take that back, so it ends with the job.
-    var isSpent = false
+    @exclusivity(unchecked) var isSpent = false
+    /// Set while it waits for the next request of a client, in the place of the event loop. It is not counted as idle then.
+    @exclusivity(unchecked) var loan: Loan?
+    /// The query that it has read from that client.
+    @exclusivity(unchecked) var asked: JobID?
 }
 
 extension ReaderPool {
@@ -32,10 +36,12 @@ extension ReaderPool {
     private func run(_ thread: ReaderThread) {
         let number = ThreadNumber.current
         state.withLock { _ in thread.number = number }
-        while let work = next(thread) {
-            switch work {
-            case .query(let query): perform(query)
-            case .read(let read, let connection): perform(read, connection)
+        Attendant.serving { attendant in
+            while let work = nextOfClient(thread, attendant) ?? next(thread) {
+                switch work {
+                case .query(let query): perform(query)
+                case .read(let read, let connection): perform(read, connection)
+                }
             }
         }
         state.withLock { state in
@@ -49,11 +55,46 @@ extension ReaderPool {
 
     // MARK: Finding something to do
 
+    private enum Look: Sendable {
+        case nothing
+        /// What the client has asked for.
+        case own(Work)
+        /// The socket has to go back first.
+        case other
+    }
+
+    /// Waits for the next query of the client that the thread keeps answering; nil when there is no such client, or other work.
+    private func nextOfClient(_ thread: ReaderThread, _ attendant: Attendant) -> Work? {
+        while let loan = attendant.loan() {
+            let look = state.withLock { state -> Look in
+                let asked = thread.asked.take()
+                (thread.since, thread.loan) = (nil, nil)
+                guard !thread.isSpent, !state.isStopped else { return .other }
+                guard state.jobs > 0 else {
+                    thread.loan = loan
+                    return .nothing
+                }
+                guard state.jobs == 1, let asked, state.queries.first?.job == asked, let work = take(&state) else { return .other }
+                state.taken &+= 1
+                thread.since = .now
+                return .own(work)
+            }
+            switch look {
+            case .nothing: attendant.attend()
+            case .other: attendant.giveBack()
+            case .own(let work):
+                attendant.foundWork()
+                return work
+            }
+        }
+        return nil
+    }
+
     /// Waits for work; nil when the thread is to end.
     private func next(_ thread: ReaderThread) -> Work? {
         var isIdle = false
         let work: Work?? = state.wait { state -> Work?? in
-            thread.since = nil
+            (thread.since, thread.loan) = (nil, nil)
             guard !thread.isSpent else { return .some(nil) }
             if let work = take(&state) {
                 if isIdle { state.idleThreads -= 1 }
@@ -102,15 +143,16 @@ extension ReaderPool {
 
     /// Gives a connection back, or the right to have one.
     private func giveBack(_ connection: ReaderConnection?, _ change: (inout State) -> Void = { _ in }) {
-        let isKept = state.withLockSignalling { state in
+        let (isKept, isAwaited) = state.withLock { state in
             change(&state)
             if let connection, !state.isStopped, state.idle.count < Self.keptConnections {
                 state.idle.append(connection)
-                return true
+                return (true, state.jobs > 0)
             }
             state.connections -= 1
-            return false
+            return (false, state.jobs > 0)
         }
+        if isAwaited { state.wakeOne() }
         if !isKept { connection?.close(watchdog) }
     }
 

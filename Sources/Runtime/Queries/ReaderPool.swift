@@ -40,6 +40,18 @@ final class ReaderPool: Sendable {
         var warned: Instant?
 
         var jobs: Int { queries.count + resumed.count + reads.count }
+
+        /// True when a thread of the pool has read the request of the only query that waits: it takes that itself, and nobody is woken.
+        func leave(_ job: JobID?, toThreadWith loan: Loan?) -> Bool {
+            guard let loan, let job, jobs == 1, queries.first?.job == job, let thread = threads.first(where: { $0.loan === loan }) else {
+                return false
+            }
+            (thread.loan, thread.asked) = (nil, job)
+            return true
+        }
+
+        /// Has one of the threads that wait for a client look for other work.
+        func recallThread() { threads.first { $0.loan != nil }?.loan.take()?.recall() }
     }
 
     let bounds: ReaderBounds
@@ -73,7 +85,7 @@ final class ReaderPool: Sendable {
     /// - Returns: what `cancel` takes.
     func query(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, into sink: any RowSink) -> RunningQuery {
         let query = RunningQuery(statement, by: bearer, timeout: timeout, sink: sink)
-        let refusal = submit { state -> StoreError? in
+        let refusal = submit(adding: query.job) { state -> StoreError? in
             if state.isStopped { return .closed }
             state.begun &+= 1
             guard state.queries.count < bounds.waitingQueries else { return .busy(message: "too many queries wait for the database") }
@@ -149,13 +161,20 @@ final class ReaderPool: Sendable {
     }
 
     /// Changes the state and sees to it that a thread takes what is there to do.
+    ///
+    /// - Parameter job: of the query that the change adds.
     @discardableResult
-    private func submit<Result: Sendable>(_ change: (inout State) -> Result) -> Result {
-        let (result, wake) = state.withLockSignalling { state -> (Result, Supervision.Wake) in
+    private func submit<Result: Sendable>(adding job: JobID? = nil, _ change: (inout State) -> Result) -> Result {
+        let reading = Attendant.reading
+        let (result, isTaken, wake) = state.withLock { state -> (Result, Bool, Supervision.Wake) in
             let result = change(&state)
-            if state.idleThreads < state.jobs, state.threads.count < usualThreads { startReading(&state) }
-            return (result, state.jobs > 0 ? state.supervision.need(.close) : .none)
+            let isTaken = state.leave(job, toThreadWith: reading)
+            if !isTaken, state.idleThreads < state.jobs {
+                if state.threads.count < usualThreads { startReading(&state) } else { state.recallThread() }
+            }
+            return (result, isTaken, state.jobs > 0 ? state.supervision.need(.close) : .none)
         }
+        if !isTaken { state.wakeOne() }
         supervise(wake)
         return result
     }
@@ -166,6 +185,7 @@ final class ReaderPool: Sendable {
     func close(atMost duration: Duration) async -> Bool {
         let (waiting, reads, open, reading, idle) = state.withLockBroadcasting { state in
             state.isStopped = true
+            for thread in state.threads { thread.loan.take()?.recall() }
             defer {
                 state.queries.removeAll()
                 state.reads.removeAll()

@@ -98,7 +98,7 @@ final class InterruptGate: Sendable {
         /// The last job that had to end because others waited. Outlives it.
         var evicted: JobID?
 
-        var due: Instant? { [deadline, turnEnds].compactMap(\.self).min() }
+        var due: Instant? { deadline.map { min($0, turnEnds ?? $0) } ?? turnEnds }
     }
 
     /// SQLite forgets an interrupt that falls between two statements, so it is repeated until the job ends.

@@ -65,11 +65,11 @@ extension WriterThread {
 
     /// From now on the writer does, when nobody waits or it is overdue, what keeps the database small. Called once.
     func beginMaintenance(_ checkpoints: CheckpointThread, logger: Logger, changed: @escaping @Sendable ([LedgerChange]) -> Void) {
-        state.withLockSignalling { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
+        tell { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
     }
 
     /// The rest of a checkpoint is little enough for the writer.
-    func finishCheckpoint() { state.withLockSignalling { $0.isCheckpointUnfinished = true } }
+    func finishCheckpoint() { tell { $0.isCheckpointUnfinished = true } }
 
     /// From now on so long is waited for each page that was written.
     func pace(_ pause: Duration) { state.withLock { $0.pagePause = pause } }

@@ -6,7 +6,7 @@ import PatinaStore
 final class WriterThread: Sendable {
     struct State: Sendable {
         var queue: WriterQueue
-        fileprivate var phase = Phase.running
+        var phase = Phase.running
         var isEnding: Bool { phase != .running }
         var isBusy = false
         /// What runs shares its commit with others, which wait for it.
@@ -28,16 +28,15 @@ final class WriterThread: Sendable {
         /// Values and rows that no table takes as they are.
         var heldValues = 0
         var pauseProblems: [String] = []
+        /// Set while the thread waits for the next request of a client, in the place of the event loop.
+        var loan: Loan?
+        /// The job that it has read from that client.
+        var asked: JobID?
+        /// Called after the answers to local transactions.
+        var answered: (@Sendable () -> Void)?
     }
 
-    private enum Turn: Sendable {
-        case job(WriterJob)
-        case finishCheckpoint
-        case maintenance
-        case stop
-    }
-
-    fileprivate enum Phase: Sendable {
+    enum Phase: Sendable {
         case running
         /// No more local transactions are accepted; those that wait still run.
         case draining
@@ -123,7 +122,7 @@ final class WriterThread: Sendable {
                     return
                 }
                 continuation.resume(returning: .success(opened))
-                opened.writer.run(store)
+                Attendant.serving { opened.writer.run(store, $0) }
             }
         }
         return try result.get()
@@ -140,17 +139,20 @@ final class WriterThread: Sendable {
 
     // MARK: The thread
 
-    private func run(_ store: Store) {
+    private func run(_ store: Store, _ attendant: Attendant) {
         var plan = MaintenancePlan(maintenance, now: .now)
         var log = LogGrowth()
         var pausedUntil: Instant?
         var nextLook = Instant.zero
         var waiting = WaitingWatch()
         while true {
+            // No client waits for these looks, whatever it asks.
+            let isLookDue = Instant.now >= nextLook
+            if isLookDue || store.isPausing { attendant.giveBack() }
             waiting.look(at: store, for: self)
             if store.failure == nil, store.needsUpkeep { plan.needsUpkeep() }
-            if Instant.now >= nextLook { nextLook = look(store) }
-            switch nextTurn(plan, notBefore: pausedUntil, nextLook) {
+            if isLookDue { nextLook = look(store) }
+            switch nextTurn(plan, notBefore: pausedUntil, nextLook, attendant) {
             case .job(let job):
                 // What goes to files that are gone must not be acknowledged.
                 if Instant.now >= nextLook - Self.lookInterval + Self.busyLookInterval { nextLook = look(store) }
@@ -190,34 +192,7 @@ final class WriterThread: Sendable {
         gate.leave()
     }
 
-    /// - Parameters:
-    ///   - notBefore: until then only checkpoints go on.
-    ///   - nextLook: when the database's file is looked for again.
-    private func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextLook: Instant) -> Turn {
-        let turn: Turn? = state.waitWithDeadline { state -> Monitor<State>.Outcome<Turn> in
-            if state.phase == .stopping { return .done(.stop) }
-            let mayMaintain = state.phase == .running && state.maintenance != nil
-            // What the log has to wait for comes first: it is short, and the longer it waits the more there is.
-            if mayMaintain, state.isCheckpointUnfinished {
-                state.isCheckpointUnfinished = false
-                return .done(.finishCheckpoint)
-            }
-            let now = Instant.now
-            if mayMaintain, let notBefore, now < notBefore { return .waiting(until: notBefore) }
-            if mayMaintain, plan.latest <= now { return .done(.maintenance) }
-            if let job = state.queue.next() {
-                // Under the lock, so that `cancel` finds a job either in the queue or behind the gate.
-                enter(job)
-                state.isBusy = true
-                return .done(.job(job))
-            }
-            guard mayMaintain else { return .waiting(until: nil) }
-            return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextLook))
-        }
-        return turn ?? .maintenance
-    }
-
-    private func enter(_ job: WriterJob) { gate.enter(job.id, turn: job.isTransaction ? bounds.turn : nil) }
+    func enter(_ job: WriterJob) { gate.enter(job.id, turn: job.isTransaction ? bounds.turn : nil) }
 
     // MARK: Transactions
 
@@ -242,13 +217,13 @@ final class WriterThread: Sendable {
             return shared(job, statements, key)
         }
         let succeeded = results.count { if case .success = $0 { true } else { false } }
-        if succeeded > 0 {
-            state.withLock { state in
-                state.commits += 1
-                state.committedTransactions += UInt64(succeeded)
-            }
+        let answered = state.withLock { state in
+            if succeeded > 0 { state.commits += 1 }
+            state.committedTransactions += UInt64(succeeded)
+            return state.answered
         }
         for ((id, answer), result) in zip(answers, results) { answer(result.mapError { explained($0, id) }) }
+        answered?()
     }
 
     /// Who kept others waiting for too long is told so, and so is the log: an interruption alone says neither why nor what to do.
@@ -396,7 +371,10 @@ final class WriterThread: Sendable {
     }
 
     func submit(_ job: WriterJob, to lane: WriterQueue.Lane) {
+        let reading = Attendant.reading
         let refusal = state.withLockSignalling { state -> StoreError? in
+            // The thread needs no waking for what it has read itself.
+            if let loan = state.loan.take() { if loan === reading { state.asked = job.id } else { loan.recall() } }
             switch (state.phase, lane) {
             case (.stopping, _), (.draining, .local):
                 return .closed
@@ -437,6 +415,7 @@ final class WriterThread: Sendable {
     func close(atMost duration: Duration) async -> Bool {
         let left = state.withLockBroadcasting { state in
             state.phase = .stopping
+            state.loan.take()?.recall()
             return WriterQueue.Lane.allCases.flatMap { state.queue.removeAll(in: $0) }
         }
         for job in left { job.abandon(.closed) }

@@ -33,19 +33,21 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
 
     private let lock = Mutex(())
     private let outbox: Outbox
-    private var session: (any WebSession)?
+    @exclusivity(unchecked) private var session: (any WebSession)?
     /// The first bytes, as long as they could be the preface of HTTP/2.
     private var preface: [UInt8] = []
     private var age = Duration.zero
     /// Time since the transport last took something of what waits for it.
-    private var stalled = Duration.zero
-    private var isBlocked = false
-    private var isLost = false
+    @exclusivity(unchecked) private var stalled = Duration.zero
+    @exclusivity(unchecked) private var isBlocked = false
+    @exclusivity(unchecked) private var isLost = false
     /// The loop is at work here and will look at the wishes when it is done.
-    private var isDriven = false
-    private var isWoken = false
+    @exclusivity(unchecked) private var isDriven = false
+    @exclusivity(unchecked) private var isWoken = false
+    /// It speaks HTTP/1.1: nothing has to be read while a request is being answered. Set by the loop, with the first bytes.
+    @exclusivity(unchecked) private(set) var isSequential = false
     /// What the loop was last told.
-    private var wishes = Wishes()
+    @exclusivity(unchecked) private var wishes = Wishes()
 
     /// - Parameter date: nil: answers say nothing of the time.
     init(limits: WebLimits, handler: any WebHandler, budget: BodyBudget, transport: any ByteTransport, date: AnswerDate? = nil) {
@@ -150,6 +152,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
             case .http2: HTTP2Session(outbox: outbox, limits: limits, handler: handler, budget: budget, wake: wake)
             }
         self.session = session
+        isSequential = version == .http1
         return session
     }
 
@@ -219,7 +222,11 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     }
     func finish(_ number: Int32) { _ = act { $0.finish(number) } }
     func abort(_ number: Int32) { _ = act { $0.abort(number) } }
-    func release(_ number: Int32) { _ = act { $0.release(number) } }
+    func release(_ number: Int32) {
+        // Mostly it has its answer, and there is nothing to do.
+        if lock.withLock({ _ in isSequential && session?.isOpen(number) == false }) { return }
+        _ = act { $0.release(number) }
+    }
 
     func write(_ number: Int32, _ bytes: [UInt8], whenWanted: @escaping @Sendable (WriteOutcome) -> Void) -> WriteOutcome? {
         let outcome = act { session -> WriteOutcome? in

@@ -17,8 +17,8 @@ struct Notices {
 
 /// What a session has for its connection: bytes for the client, and calls for handlers.
 final class Outbox {
-    var output = OutputQueue()
-    var notices = Notices()
+    @exclusivity(unchecked) var output = OutputQueue()
+    @exclusivity(unchecked) var notices = Notices()
     /// What answers say of the time; nil where nobody knows it.
     let date: AnswerDate?
 

@@ -29,39 +29,39 @@ final class HTTP1Session: WebSession {
     let budget: BodyBudget
     private let wake: @Sendable () -> Void
 
-    var phase = Phase.head
-    var parser: HeadParser
+    @exclusivity(unchecked) var phase = Phase.head
+    @exclusivity(unchecked) var parser: HeadParser
     /// Bytes that could not be used yet, from `pendingStart` on.
-    var pending: [UInt8] = []
-    var pendingStart = 0
-    var body: [UInt8] = []
-    var ready: Request?
+    @exclusivity(unchecked) var pending: [UInt8] = []
+    @exclusivity(unchecked) var pendingStart = 0
+    @exclusivity(unchecked) var body: [UInt8] = []
+    @exclusivity(unchecked) var ready: Request?
 
     /// The exchange of the latest request.
-    var number: Int32 = 0
+    @exclusivity(unchecked) var number: Int32 = 0
     var framing = ResponseEncoder.Framing.none
     var pulse = Pulse()
-    var isHeadOnly = false
+    @exclusivity(unchecked) var isHeadOnly = false
     /// Bytes of the request's body that count in the budget.
-    var heldBytes = 0
+    @exclusivity(unchecked) var heldBytes = 0
     /// Bytes of a head that is not whole, once it is long.
     private var heldHead = 0
     private static let shortHead = 4_096
-    var gone: (@Sendable () -> Void)?
-    var wanted: (@Sendable (WriteOutcome) -> Void)?
+    @exclusivity(unchecked) var gone: (@Sendable () -> Void)?
+    @exclusivity(unchecked) var wanted: (@Sendable (WriteOutcome) -> Void)?
     /// The exchange that had no whole answer yet when the client left.
     var lostNumber: Int32?
 
     /// A request is over, and what came behind it was not looked at yet.
-    private(set) var hasMore = false
-    var isDraining = false
-    var isWaitingForRoom = false
+    @exclusivity(unchecked) private(set) var hasMore = false
+    @exclusivity(unchecked) var isDraining = false
+    @exclusivity(unchecked) var isWaitingForRoom = false
     /// Time without a byte, and since the head of a request began.
-    var quiet = Duration.zero
-    var headAge = Duration.zero
+    @exclusivity(unchecked) var quiet = Duration.zero
+    @exclusivity(unchecked) var headAge = Duration.zero
 
     /// How the connection ends once the answer under way is complete; nil when it goes on.
-    var plannedEnding: Ending?
+    @exclusivity(unchecked) var plannedEnding: Ending?
     var ending: Ending? { if case .ended = phase { plannedEnding } else { nil } }
 
     /// - Parameter wake: called on any thread when `next` should be asked again.

@@ -1,3 +1,5 @@
+import Glibc
+
 /// What a client asks for, without the body: the same for HTTP/1.1 and HTTP/2.
 ///
 /// Holds the bytes as they came and where the parts of interest are. Text is made only when somebody asks for it.
@@ -90,11 +92,11 @@ public struct RequestHead: Sendable {
     /// Calls `body` for each value until it returns false.
     private func forEach(_ name: StaticString, _ body: (Part) -> Bool) {
         bytes.withUnsafeBytes { bytes in
+            guard let base = bytes.baseAddress else { return }
             var position = Int(layout.fields.start)
             let end = Int(layout.fields.end)
             while position < end {
-                var lineEnd = position
-                while lineEnd < end, bytes[lineEnd] != 0x0D { lineEnd += 1 }
+                let lineEnd = memchr(base + position, CInt(Octets.cr), end - position).map { base.distance(to: $0) } ?? end
                 let nameEnd = position + name.utf8CodeUnitCount
                 if nameEnd < lineEnd, bytes[nameEnd] == UInt8(ascii: ":"),
                     Octets.isEqualIgnoringCase(UnsafeRawBufferPointer(rebasing: bytes[position..<nameEnd]), name)
@@ -113,8 +115,7 @@ public struct RequestHead: Sendable {
         let range = part.range
         guard range.count == expected.utf8CodeUnitCount else { return false }
         return bytes.withUnsafeBytes { bytes in
-            for offset in 0..<range.count where bytes[range.lowerBound + offset] != expected.utf8Start[offset] { return false }
-            return true
+            bytes.baseAddress.map { memcmp($0 + range.lowerBound, expected.utf8Start, range.count) == 0 } ?? true
         }
     }
 }

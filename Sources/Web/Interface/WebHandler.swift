@@ -30,3 +30,6 @@ public protocol WebHandler: Sendable {
     /// any thread.
     func answer(_ request: Request, _ exchange: Exchange)
 }
+
+/// A handler that may be called on any thread, for several connections at once: also on one that has just answered (see `Attendant`).
+package protocol AnyThreadHandler: WebHandler {}

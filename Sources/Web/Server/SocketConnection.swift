@@ -1,12 +1,16 @@
 import CLinux
 import Glibc
 import PatinaIO
+import Synchronization
 
 /// A client's socket under its `WebConnection`.
 ///
-/// Unchecked because the compiler does not know that everything but the descriptor belongs to the loop. The descriptor is closed only
-/// after the connection was told: from then on nobody sends.
-final class SocketConnection: ByteTransport, @unchecked Sendable {
+/// While the loop has nothing to do for it, a thread that keeps answering this client may borrow it and read in the loop's place. The loop
+/// takes it back before it does anything here, so at the latest with its next tick.
+///
+/// Unchecked because the compiler does not know that everything but the descriptor belongs to the loop, or under `lending` to whoever has
+/// borrowed it. The descriptor is closed only after the connection was told: from then on nobody sends.
+final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
     /// Where a connection gets its bytes read, and where it stands in the list of its server.
     protocol Owner: AnyObject {
         var readBuffer: UnsafeMutableRawBufferPointer { get }
@@ -27,26 +31,33 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
 
     private let loop: EventLoop
     private let descriptor: CInt
+    /// Guards `isOffered` and `loan`. Held while a borrower reads, which takes as long as it would take the loop.
+    private let lending = Mutex(())
+    @exclusivity(unchecked) private var loan: Loan?
     private unowned let owner: any Owner
     /// Nil where clients speak plainly.
     private let identity: ServerIdentity?
     /// Made when a client begins with TLS, before there is anything to send to it, and then the same.
-    private var secure: SecureStream?
-    private var watch: Watch?
-    private var state = State.closed
+    @exclusivity(unchecked) private var secure: SecureStream?
+    @exclusivity(unchecked) private var watch: Watch?
+    @exclusivity(unchecked) private var state = State.closed
+    private let isLendable: Bool
+    /// The loop only waits for the next bytes.
+    @exclusivity(unchecked) private var isOffered = false
     /// The server is about to end.
-    private var isDraining = false
-    private(set) var hasSpoken = false
+    @exclusivity(unchecked) private var isDraining = false
+    @exclusivity(unchecked) private(set) var hasSpoken = false
     /// Time since the system was asked whether the client's host answers.
     private var sinceLook = Duration.zero
     /// For how long nothing has come, and nothing was under way; as of the last tick.
-    private(set) var rest = Duration.zero
+    @exclusivity(unchecked) private(set) var rest = Duration.zero
     /// In the list of the owner.
     var index = 0
     /// How many the owner had taken before it.
     var arrival = 0
 
-    init(_ descriptor: CInt, on loop: EventLoop, owner: any Owner, identity: ServerIdentity?) {
+    init(_ descriptor: CInt, on loop: EventLoop, owner: any Owner, identity: ServerIdentity?, isLendable: Bool) {
+        self.isLendable = isLendable
         self.descriptor = descriptor
         self.loop = loop
         self.owner = owner
@@ -57,6 +68,7 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
 
     func send(_ vectors: UnsafeBufferPointer<iovec>) -> Int {
         if let secure { return secure.send(vectors) }
+        if isLendable { Attendant.sends(to: self) }
         while true {
             let count: Int
             if vectors.count == 1 {
@@ -78,18 +90,75 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
 
     func wake() {
         loop.execute { [self] in
-            if case .open(let connection) = state { apply(connection.resume()) }
+            withSocket { if case .open(let connection) = state { apply(connection.resume()) } }
+        }
+    }
+
+    // MARK: On a thread that borrows it
+
+    func lend(as loan: Loan) -> CInt? {
+        lending.withLock { _ in
+            guard isOffered, self.loan == nil, let watch else { return nil }
+            self.loan = loan
+            // The loop still hears when the client hangs up, so that a long query ends with it.
+            watch.setLent(true)
+            return descriptor
+        }
+    }
+
+    func read(into buffer: UnsafeMutableRawBufferPointer, as loan: Loan) -> Bool {
+        lending.withLock { _ in
+            guard self.loan === loan, case .open(let connection) = state else { return false }
+            let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
+            // An end or an error is still there for the loop to find.
+            guard count > 0 else { return false }
+            if connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count])) == WebConnection.Wishes() { return true }
+            isOffered = false
+            wake()
+            return false
+        }
+    }
+
+    func end(_ loan: Loan) {
+        lending.withLock { _ in
+            guard self.loan === loan else { return }
+            self.loan = nil
+            watch?.setLent(false)
         }
     }
 
     // MARK: On the loop
 
+    /// Runs `body` while no other thread has the socket.
+    private func withSocket(_ body: () -> Void) {
+        guard isLendable else { return body() }
+        takeBack()
+        body()
+        guard !isDraining, case .open(let connection) = state, connection.isSequential, watch?.interest == Self.usualInterest else {
+            return
+        }
+        lending.withLock { _ in isOffered = true }
+    }
+
+    private static let usualInterest: Readiness = [.readable, .hungUp]
+
+    private func takeBack() {
+        lending.withLock { _ in
+            isOffered = false
+            guard let loan = loan.take() else { return }
+            loan.recall()
+            watch?.setLent(false)
+        }
+    }
+
     func start(_ connection: WebConnection) throws(SystemError) {
-        watch = try loop.watch(descriptor, for: [.readable, .hungUp]) { [self] in ready($0) }
+        watch = try loop.watch(descriptor, for: [.readable, .hungUp]) { [self] readiness in withSocket { ready(readiness) } }
         state = identity == nil ? .open(connection) : .greeting(connection, .zero)
     }
 
-    func tick(_ elapsed: Duration, _ limits: WebLimits) {
+    func tick(_ elapsed: Duration, _ limits: WebLimits) { withSocket { pass(elapsed, limits) } }
+
+    private func pass(_ elapsed: Duration, _ limits: WebLimits) {
         switch state {
         case .greeting(let connection, let time):
             rest += elapsed
@@ -121,6 +190,7 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
     }
 
     func drain(isFinal: Bool) {
+        takeBack()
         isDraining = true
         switch state {
         case .greeting: close()
@@ -133,6 +203,7 @@ final class SocketConnection: ByteTransport, @unchecked Sendable {
     ///
     /// - Parameter isReset: the client must not take it for the end of an answer.
     func close(isReset: Bool = false) {
+        takeBack()
         let before = state
         guard let watch else { return }
         state = .closed

@@ -23,6 +23,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     /// For connections over loopback.
     private let named: any WebHandler
     private let identity: ServerIdentity?
+    private let lendsSockets: Bool
     private let loop: EventLoop
     private let logger: Logger
     private let budget: BodyBudget
@@ -71,6 +72,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         self.handler = handler
         self.named = named
         self.identity = identity
+        lendsSockets = identity == nil && handler is any AnyThreadHandler
         self.loop = loop
         self.logger = logger
         self.budget = budget
@@ -146,7 +148,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
 
     private func connected(_ descriptor: CInt) {
         if let most = limits.guestConnections, sockets.count >= most, dismissGuest() { crowded(most) }
-        let socket = SocketConnection(descriptor, on: loop, owner: self, identity: identity)
+        let socket = SocketConnection(descriptor, on: loop, owner: self, identity: identity, isLendable: lendsSockets)
         do throws(SystemError) {
             try socket.start(
                 WebConnection(limits: limits, handler: handler(of: descriptor), budget: budget, transport: socket, date: .current))

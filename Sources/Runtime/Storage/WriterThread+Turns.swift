@@ -1,0 +1,66 @@
+import PatinaIO
+import PatinaProtocol
+import PatinaStore
+
+/// What the writer does next, and how it waits for it.
+extension WriterThread {
+    enum Turn: Sendable {
+        case job(WriterJob)
+        case finishCheckpoint
+        case maintenance
+        case stop
+    }
+
+    /// - Parameters:
+    ///   - notBefore: until then only checkpoints go on.
+    ///   - nextLook: when the database's file is looked for again.
+    ///   - attendant: has the socket of a client afterwards only if the turn is that client's transaction.
+    func nextTurn(_ plan: MaintenancePlan, notBefore: Instant?, _ nextLook: Instant, _ attendant: Attendant) -> Turn {
+        while let loan = attendant.loan() {
+            let (found, asked) = state.withLock { state in
+                let found = choose(&state, plan, notBefore, nextLook)
+                if case .waiting = found { state.loan = loan }
+                return (found, state.asked.take())
+            }
+            switch found {
+            case .waiting(let deadline): attendant.attend(until: deadline)
+            case .done(let turn):
+                if case .job(let job) = turn, job.id == asked { attendant.foundWork() } else { attendant.giveBack() }
+                return turn
+            }
+        }
+        return state.waitWithDeadline { choose(&$0, plan, notBefore, nextLook) } ?? .maintenance
+    }
+
+    private func choose(
+        _ state: inout State, _ plan: MaintenancePlan, _ notBefore: Instant?, _ nextLook: Instant
+    ) -> Monitor<State>.Outcome<Turn> {
+        state.loan = nil
+        if state.phase == .stopping { return .done(.stop) }
+        let mayMaintain = state.phase == .running && state.maintenance != nil
+        // What the log has to wait for comes first: it is short, and the longer it waits the more there is.
+        if mayMaintain, state.isCheckpointUnfinished {
+            state.isCheckpointUnfinished = false
+            return .done(.finishCheckpoint)
+        }
+        let now = Instant.now
+        if mayMaintain, let notBefore, now < notBefore { return .waiting(until: notBefore) }
+        if mayMaintain, plan.latest <= now { return .done(.maintenance) }
+        if let job = state.queue.next() {
+            // Under the lock, so that `cancel` finds a job either in the queue or behind the gate.
+            enter(job)
+            state.isBusy = true
+            return .done(.job(job))
+        }
+        guard mayMaintain else { return .waiting(until: nil) }
+        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextLook))
+    }
+
+    /// Changes the state and has the thread look at it, however it waits.
+    func tell(_ change: (inout State) -> Void) {
+        state.withLockSignalling { state in
+            change(&state)
+            state.loan.take()?.recall()
+        }
+    }
+}

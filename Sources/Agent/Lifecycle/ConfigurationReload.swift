@@ -11,7 +11,9 @@ final class ConfigurationReload: Sendable {
     private let running: AgentConfiguration
     private let external: Mutex<Address?>
     /// What follows when all files have been read again.
-    private let follower = Mutex<(@Sendable () -> Void)?>(nil)
+    private let follower = Mutex(Follower())
+
+    private struct Follower { var work: @Sendable () -> Void = {} }
 
     /// - Parameter file: nil: the configuration came from elsewhere, and stays.
     init(file: String?, _ configuration: AgentConfiguration, node: any AgentNode) {
@@ -21,10 +23,10 @@ final class ConfigurationReload: Sendable {
         external = Mutex(configuration.gossip.external)
     }
 
-    func afterwards(_ work: @escaping @Sendable () -> Void) { follower.withLock { $0 = work } }
+    func afterwards(_ work: @escaping @Sendable () -> Void) { follower.withLock { $0.work = work } }
 
     /// To be called when the other files have been read, too.
-    func finish() { follower.withLock(\.self)?() }
+    func finish() { follower.withLock { $0 }.work() }
 
     /// Reads the file again and does what follows from it. Also a machine that has another address now is found out here.
     func apply() async -> [AdminResponse] {

@@ -58,11 +58,8 @@ final class SubscriptionThread: Sendable {
     ///   - fatal: completed when a followed query finds damaged pages: whoever goes on writing makes it worse.
     init(pendingBytes: Int, fatal: OneShot<StoreError>) {
         self.fatal = fatal
-        // The feed calls back, and is needed before the thread is: what it says first is not lost, because a turn comes first anyway.
-        let published = Monitor<(@Sendable () -> Void)?>(nil)
-        feed = CommitFeed(pendingBytes: pendingBytes) { published.withLock { $0 }?() }
         let state = state
-        published.withLock { $0 = { state.withLockSignalling { $0.hasChanges = true } } }
+        feed = CommitFeed(pendingBytes: pendingBytes) { state.withLockSignalling { $0.hasChanges = true } }
     }
 
     /// - Parameters:

@@ -8,9 +8,11 @@ import Synchronization
 
 /// Holds the `TroubleWatch` of a runtime for any thread, and adds to a look what the node's loop does not know.
 final class TroubleKeeper: Sendable {
+    struct Others { var symptoms: @Sendable () -> [Symptom] = { [] } }
+
     let watch: Mutex<TroubleWatch>
     /// What the doors have to say.
-    let others = Mutex<@Sendable () -> [Symptom]>({ [] })
+    let others = Mutex(Others())
     private let watchdog: Watchdog
     private let path: String?
 
@@ -25,7 +27,7 @@ final class TroubleKeeper: Sendable {
         var look = look
         // Its seconds change, and nothing else.
         look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
-        look.symptoms += others.withLock { $0 }()
+        look.symptoms += others.withLock { $0 }.symptoms()
         if let path, let free = Files.freeBytes(at: path) { look.disk = (path, free) }
         return (watch.withLock { [look] in $0.take(look) }, look.disk?.free)
     }
@@ -39,7 +41,9 @@ extension NodeRuntime: TroubleSource {
     }
 
     /// From now on these count among the troubles of this host. `symptoms` is called often, on any thread, and must not block.
-    package func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) { troubleKeeper.others.withLock { $0 = symptoms } }
+    package func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) {
+        troubleKeeper.others.withLock { $0.symptoms = symptoms }
+    }
 
     /// Looks at subscriptions, and seldom at tables, which may have to be counted for it. Ends with the node.
     ///

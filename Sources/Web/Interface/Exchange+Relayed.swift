@@ -21,11 +21,13 @@ extension Exchange {
 private final class RelayCarrier: ExchangeCarrier {
     /// What the handler wants done when its client is gone; done once at most.
     final class Farewell: Sendable {
-        private let body: Mutex<(@Sendable () -> Void)?>
+        private struct Body { let run: @Sendable () -> Void }
 
-        init(_ body: @escaping @Sendable () -> Void) { self.body = Mutex(body) }
+        private let body: Mutex<Body?>
 
-        func run() { body.withLock { $0.take() }?() }
+        init(_ body: @escaping @Sendable () -> Void) { self.body = Mutex(Body(run: body)) }
+
+        func run() { body.withLock { $0.take() }?.run() }
     }
 
     struct State {

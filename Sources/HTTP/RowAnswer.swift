@@ -20,8 +20,8 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     private let batchBytes: Int
     private let limit: ConcurrencyLimit
     private let started = ContinuousClock.now
-    private var lines: RowWriter
-    private var rows: Int64 = 0
+    @exclusivity(unchecked) private var lines: RowWriter
+    @exclusivity(unchecked) private var rows: Int64 = 0
     private var isOpen = false
     private var isStream = false
 

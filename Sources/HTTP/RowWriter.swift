@@ -1,126 +1,209 @@
 import PatinaJSON
 import PatinaStore
 
-/// Writes rows as lines of JSON, `{"row":[7,[1,"x"]]}`, into memory of its own. A long answer spends much of its time here: room is made
-/// once for a row, and then each byte is one store.
+/// Writes rows as lines of JSON, `{"row":[7,[1,"x"]]}`, into memory of its own. A long answer spends much of its time here: digits and text
+/// are written a word at a time, through a pointer that stays in a register.
 struct RowWriter: ~Copyable {
-    private var memory: UnsafeMutableRawBufferPointer
+    private var memory: UnsafeMutableRawPointer
+    private var capacity: Int
     /// Bytes that were written and not taken.
     private(set) var count = 0
     var blobs = BlobForm.numbers
 
-    init(capacity: Int) { memory = .allocate(byteCount: max(capacity, 256), alignment: 8) }
+    init(capacity: Int) {
+        self.capacity = max(capacity, 256)
+        memory = .allocate(byteCount: max(capacity, 256), alignment: 8)
+    }
 
     deinit { memory.deallocate() }
 
     /// What was written, which is forgotten here.
     mutating func take() -> [UInt8] {
         defer { count = 0 }
-        return Array(UnsafeRawBufferPointer(rebasing: memory[..<count]))
+        return Array(UnsafeRawBufferPointer(start: memory, count: count))
     }
 
     /// A line that is no row.
-    mutating func line(_ body: (inout JSONWriter) -> Void) { write(leaving: 0, body) }
+    mutating func line(_ body: (inout JSONWriter) -> Void) { write(body) }
 
     mutating func append(row: UnsafeBufferPointer<Cell>, number: Int64) {
-        var most = 48
-        for cell in row { most += Self.mostBytes(cell) }
-        makeRoom(most)
-        write(#"{"row":["#)
-        write(number)
-        write(",[")
-        for index in row.indices {
-            if index > 0 { write(",") }
-            most -= Self.mostBytes(row[index])
-            write(row[index], leaving: most)
+        var output = output(Self.spare)
+        output.put(#"{"row":["#)
+        output.put(number)
+        output.put(",[")
+        for cell in row {
+            switch cell {
+            case .null:
+                makeRoom(Self.spare, in: &output)
+                output.put("null")
+            case .integer(let number):
+                makeRoom(Self.spare, in: &output)
+                output.put(number)
+            case .text(let text):
+                makeRoom(text.count &+ Self.spare, in: &output)
+                if !output.put(ifPlain: text) { output = write(cell, behind: output) }
+            case .real, .blob: output = write(cell, behind: output)
+            }
+            output.put(",")
         }
-        write("]]}\n")
+        if !row.isEmpty { output.place -= 1 }
+        output.put("]]}\n")
+        count = written(output)
     }
 
-    /// A comma included. Text that is written otherwise, reals and blobs make their own room.
-    private static func mostBytes(_ cell: Cell) -> Int {
-        if case .text(let text) = cell { text.count + 3 } else { 24 }
+    /// Room for a number, the punctuation before and behind it, and what a store of a word writes beyond its digits.
+    private static var spare: Int { 48 }
+
+    /// What is rare, or slow by itself.
+    @inline(never)
+    private mutating func write(_ cell: Cell, behind before: Output) -> Output {
+        count = written(before)
+        write { [blobs] writer in
+            switch cell {
+            case .null: writer.null()
+            case .integer(let number): writer.integer(number)
+            case .real(let number): writer.real(number)
+            case .text(let text): writer.text(text)
+            case .blob(let blob): writer.blob(blob, as: blobs)
+            }
+        }
+        return output(Self.spare)
     }
 
-    private mutating func makeRoom(_ bytes: Int) {
-        guard memory.count - count < bytes else { return }
-        let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: max(2 * memory.count, count + bytes), alignment: 8)
-        larger.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[..<count]))
+    private mutating func write(_ body: (inout JSONWriter) -> Void) {
+        var writer = JSONWriter(capacity: 64)
+        body(&writer)
+        let output = output(writer.count + Self.spare)
+        writer.bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(start: output.place, count: $0.count).copyMemory(from: $0) }
+        count += writer.count
+    }
+
+    // MARK: Room
+
+    /// Behind what was written, with room for so many bytes at least.
+    @inline(__always)
+    private mutating func output(_ bytes: Int) -> Output {
+        if capacity &- count < bytes { grow(by: bytes) }
+        return Output(place: memory + count, end: memory + capacity)
+    }
+
+    @inline(__always)
+    private mutating func makeRoom(_ bytes: Int, in output: inout Output) {
+        guard output.end - output.place < bytes else { return }
+        count = written(output)
+        output = self.output(bytes)
+    }
+
+    private func written(_ output: Output) -> Int { output.place - memory }
+
+    @inline(never)
+    private mutating func grow(by bytes: Int) {
+        capacity = max(2 * capacity, count + bytes)
+        let larger = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 8)
+        larger.copyMemory(from: memory, byteCount: count)
         memory.deallocate()
         memory = larger
     }
+}
 
-    // MARK: Within the room that was made
+/// Writes within room that was made.
+private struct Output {
+    var place: UnsafeMutableRawPointer
+    let end: UnsafeMutableRawPointer
 
-    /// - Parameter rest: bytes that the rest of the row may take.
-    private mutating func write(_ cell: Cell, leaving rest: Int) {
-        switch cell {
-        case .null: write("null")
-        case .integer(let number): write(number)
-        case .text(let text) where Self.isPlain(text):
-            write("\"")
-            copy(text)
-            write("\"")
-        case .text(let text): write(leaving: rest) { $0.text(text) }
-        case .real(let number): write(leaving: rest) { $0.real(number) }
-        case .blob(let blob): write(leaving: rest) { [blobs] in $0.blob(blob, as: blobs) }
-        }
+    private static var ones: UInt64 { 0x0101_0101_0101_0101 }
+    private static var eightDigits: UInt64 { 100_000_000 }
+
+    @inline(__always)
+    mutating func put(_ text: StaticString) {
+        place.copyMemory(from: text.utf8Start, byteCount: text.utf8CodeUnitCount)
+        place += text.utf8CodeUnitCount
+        assert(place <= end, "room was made")
     }
 
-    /// What is rare, or slow by itself, with room of its own.
-    private mutating func write(leaving rest: Int, _ body: (inout JSONWriter) -> Void) {
-        var writer = JSONWriter(capacity: 64)
-        body(&writer)
-        makeRoom(writer.count + rest)
-        writer.bytes.withUnsafeBytes { copy($0) }
-    }
-
-    /// True when the text is written as it is: ASCII without quotes, backslashes and control characters. Eight bytes at a time.
-    private static func isPlain(_ text: UnsafeRawBufferPointer) -> Bool {
-        let ones: UInt64 = 0x0101_0101_0101_0101
-        // The highest bit of some byte is set when one is not ASCII, is below a blank, or equals what it is compared with.
-        func special(_ word: UInt64) -> UInt64 {
-            word | (word &- ones &* 0x20) | ((word ^ (ones &* 0x22)) &- ones) | ((word ^ (ones &* 0x5C)) &- ones)
-        }
-        var found: UInt64 = 0
-        if text.count < 8 {
-            found = special(text.reduce(ones &* 0x41) { $0 << 8 | UInt64($1) })
+    /// Takes 20 bytes at most, and may overwrite the 7 behind those that it takes.
+    @inline(__always)
+    mutating func put(_ number: Int64) {
+        if number < 0 { put("-") }
+        let magnitude = number.magnitude
+        if magnitude < Self.eightDigits { return put(leading: magnitude) }
+        let upper = magnitude / Self.eightDigits
+        if upper < Self.eightDigits {
+            put(leading: upper)
         } else {
-            found = special(text.loadUnaligned(fromByteOffset: text.count - 8, as: UInt64.self))
-            for word in 0..<text.count / 8 { found |= special(text.loadUnaligned(fromByteOffset: 8 &* word, as: UInt64.self)) }
+            put(leading: upper / Self.eightDigits)
+            put(digits: Self.digits(upper % Self.eightDigits), count: 8)
         }
-        return found & (ones &* 0x80) == 0
+        put(digits: Self.digits(magnitude % Self.eightDigits), count: 8)
     }
 
-    private mutating func write(_ text: StaticString) {
-        copy(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    /// A number of eight digits at most, without zeros before it.
+    @inline(__always)
+    private mutating func put(leading number: UInt64) {
+        let digits = Self.digits(number)
+        // The last digit is written even if it is zero.
+        let zeros = (digits | 1 << 56).trailingZeroBitCount &>> 3
+        put(digits: digits &>> (8 &* zeros), count: 8 &- zeros)
     }
 
-    private mutating func copy(_ bytes: UnsafeRawBufferPointer) {
-        guard let base = memory.baseAddress, let source = bytes.baseAddress else { return }
-        (base + count).copyMemory(from: source, byteCount: bytes.count)
-        count += bytes.count
+    @inline(__always)
+    private mutating func put(digits: UInt64, count: Int) {
+        assert(place + 8 <= end, "room was made")
+        place.storeBytes(of: (digits | Self.ones &* 0x30).littleEndian, as: UInt64.self)
+        place += count
     }
 
-    private mutating func write(_ number: Int64) {
-        if number < 0 { write("-") }
-        var rest = number.magnitude
-        var digits = 1
-        var bound: UInt64 = 10
-        while rest >= bound {
-            digits += 1
-            let (next, isOver) = bound.multipliedReportingOverflow(by: 10)
-            if isOver { break }
-            bound = next
+    /// The eight digits of a number, the first one in the lowest byte. It is cut into halves, these into halves, and these again, all
+    /// parts at once: below 10,000 a division by 100 is `* 10,486 >> 20`, and below 100 one by 10 is `* 103 >> 10`.
+    @inline(__always)
+    private static func digits(_ number: UInt64) -> UInt64 {
+        let fours = number / 10_000 | (number % 10_000) << 32
+        let hundreds = (fours &* 10_486) >> 20 & 0x0000_007F_0000_007F
+        let twos = hundreds | (fours &- hundreds &* 100) << 16
+        let tens = (twos &* 103) >> 10 & 0x000F_000F_000F_000F
+        return tens | (twos &- tens &* 10) << 8
+    }
+
+    /// Writes a text in quotes if it is written as it is: ASCII without quotes, backslashes and control characters. It is looked at
+    /// while it is copied; false when that was in vain.
+    @inline(__always)
+    mutating func put(ifPlain text: UnsafeRawBufferPointer) -> Bool {
+        let (count, target) = (text.count, place + 1)
+        assert(target + count < end, "room was made")
+        var found: UInt64 = 0
+        if let source = text.baseAddress {
+            @inline(__always)
+            func copy<Word: FixedWidthInteger & BitwiseCopyable>(_: Word.Type, at offset: Int) -> UInt64 {
+                let word = source.loadUnaligned(fromByteOffset: offset, as: Word.self)
+                target.storeBytes(of: word, toByteOffset: offset, as: Word.self)
+                return UInt64(truncatingIfNeeded: word)
+            }
+            // The last word overlaps the one before it, so that nothing is read beyond the text.
+            if count >= 8 {
+                var offset = 0
+                while offset < count &- 8 {
+                    found |= Self.special(copy(UInt64.self, at: offset))
+                    offset &+= 8
+                }
+                found |= Self.special(copy(UInt64.self, at: count &- 8))
+            } else if count >= 4 {
+                found = Self.special(copy(UInt32.self, at: 0) | copy(UInt32.self, at: count &- 4) << 32)
+            } else if count > 0 {
+                let bytes = copy(UInt8.self, at: 0) | copy(UInt8.self, at: count &>> 1) << 8 | copy(UInt8.self, at: count &- 1) << 16
+                found = Self.special(bytes | (Self.ones &* 0x41) << 24)
+            }
         }
-        // A copy: a store through the property might have changed it, for all that the compiler knows.
-        let memory = memory
-        var place = count + digits
-        count = place
-        repeat {
-            place &-= 1
-            memory[place] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
-            rest /= 10
-        } while rest > 0
+        guard found & (Self.ones &* 0x80) == 0 else { return false }
+        put("\"")
+        place += count
+        put("\"")
+        return true
+    }
+
+    /// The highest bit of some byte is set when one is not ASCII, is below a blank, or is a quote or a backslash.
+    @inline(__always)
+    private static func special(_ word: UInt64) -> UInt64 {
+        let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))
+        return word | (word &- ones &* 0x20) | (quotes &- ones) | (backslashes &- ones)
     }
 }

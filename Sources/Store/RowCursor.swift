@@ -22,6 +22,26 @@ public enum Cell {
     }
 }
 
+extension Cell {
+    /// A value of the row that a statement is on, counted from 0.
+    @inline(__always)
+    init(column: Int32, of statement: OpaquePointer) {
+        // Each `sqlite3_column_…` looks for the value anew, and for errors. No other thread uses the connection meanwhile.
+        let value = sqlite3_column_value(statement, column)
+        switch sqlite3_value_type(value) {
+        case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(value))
+        case SQLITE_FLOAT: self = .real(sqlite3_value_double(value))
+        case SQLITE_TEXT:
+            let text = sqlite3_value_text(value) ?? sqlite3_column_text(statement, column)
+            self = .text(UnsafeRawBufferPointer(start: text, count: text == nil ? 0 : Int(sqlite3_value_bytes(value))))
+        case SQLITE_BLOB:
+            let blob = sqlite3_column_blob(statement, column)
+            self = .blob(UnsafeRawBufferPointer(start: blob, count: Int(sqlite3_column_bytes(statement, column))))
+        default: self = .null
+        }
+    }
+}
+
 /// The rows of a query, one at a time. While it is open it holds the snapshot that its first row came from.
 public final class RowCursor {
     /// The names of the result's columns.
@@ -32,6 +52,8 @@ public final class RowCursor {
     private var statement: PreparedStatement?
     /// How often SQLite had compiled the statement anew before it began; nil once it has begun.
     private var compilations: Int32?
+    /// That of the statement, from its first row until it ends. All rows but the first need nothing else, and so count no references.
+    @exclusivity(unchecked) private var running: OpaquePointer?
     /// The present row.
     private let cells: UnsafeMutableBufferPointer<Cell>
     /// What the query of a token needs for as long as it runs.
@@ -57,6 +79,17 @@ public final class RowCursor {
 
     /// The next row without a copy: valid until the cursor is used again. Nil after the last.
     public func nextCells() throws(StoreError) -> UnsafeBufferPointer<Cell>? {
+        guard let running else { return try firstCells() }
+        let code = sqlite3_step(running)
+        if code == SQLITE_ROW { return cells(of: running) }
+        let error = code == SQLITE_DONE ? nil : statement?.runError(code)
+        finish()
+        if let error { throw error }
+        return nil
+    }
+
+    @inline(never)
+    private func firstCells() throws(StoreError) -> UnsafeBufferPointer<Cell>? {
         guard let statement else { return nil }
         do throws(StoreError) {
             guard try statement.step() else {
@@ -66,11 +99,22 @@ public final class RowCursor {
             }
             try begin(statement)
         } catch {
-            if compilations != nil, error.isOfLateFunctions { return try nextCells() }
+            if compilations != nil, error.isOfLateFunctions { return try firstCells() }
             finish()
             throw error
         }
-        for index in cells.indices { cells[index] = statement.cell(Int32(truncatingIfNeeded: index)) }
+        running = statement.handle
+        return cells(of: statement.handle)
+    }
+
+    @inline(__always)
+    private func cells(of handle: OpaquePointer) -> UnsafeBufferPointer<Cell> {
+        let cells = cells
+        var index = 0
+        while index < cells.count {
+            cells[index] = Cell(column: Int32(truncatingIfNeeded: index), of: handle)
+            index &+= 1
+        }
         return UnsafeBufferPointer(cells)
     }
 
@@ -86,7 +130,7 @@ public final class RowCursor {
     /// Ends the query early. Called by itself after the last row.
     public func finish() {
         guard let statement else { return }
-        self.statement = nil
+        (self.statement, running) = (nil, nil)
         connection.recycle(statement, query.sql)
         held = nil
     }

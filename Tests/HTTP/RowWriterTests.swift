@@ -43,7 +43,9 @@ import Testing
         #expect(writer.count == 0)
     }
 
-    @Test("row writer: each byte is seen in each place of a text, however the words of eight fall", arguments: [1, 7, 8, 9, 16, 17])
+    @Test(
+        "row writer: each byte is seen in each place of a text, however the words of eight fall",
+        arguments: [1, 2, 3, 4, 5, 7, 8, 9, 16, 17])
     func places(length: Int) {
         var writer = RowWriter(capacity: 0)
         var expected = JSONWriter()
@@ -57,6 +59,34 @@ import Testing
             }
         }
         #expect(writer.take() == expected.bytes)
+    }
+
+    @Test("row writer: numbers of every length, and every group of four digits in each half of a word")
+    func digits() {
+        let powers = Array(sequence(first: 1 as Int64) { $0 <= .max / 10 ? $0 * 10 : nil })
+        let numbers = powers.flatMap { [$0 - 1, $0, $0 + 1, -$0] } + (0..<10_000 as Range<Int64>).map { $0 * 10_000 + 9_999 - $0 }
+        var writer = RowWriter(capacity: 0)
+        for number in numbers { withCells([.integer(number)], []) { writer.append(row: $0, number: number) } }
+        let lines = String(decoding: writer.take(), as: UTF8.self).split(separator: "\n")
+        #expect(lines.count == numbers.count)
+        #expect(zip(lines, numbers).filter { $0 != "{\"row\":[\($1),[\($1)]]}" }.map(\.1) == [])
+    }
+
+    @Test("row writer: room is made wherever in a row the memory ends")
+    func room() {
+        for length in 0...300 {
+            let text = Value.text(Array(repeating: UInt8(ascii: "x"), count: length))
+            let row = [text, .integer(.min), .null, .real(0.5), .integer(.min), .integer(1)]
+            var writer = RowWriter(capacity: 0)
+            var expected = JSONWriter()
+            for _ in 0..<2 {
+                withCells(row[...], []) { writer.append(row: $0, number: .min) }
+                expected.plain("{\"row\":[\(Int64.min),")
+                expected.array(row) { $0.value($1) }
+                expected.raw("]}\n")
+            }
+            #expect(writer.take() == expected.bytes)
+        }
     }
 
     /// Cells point to bytes that have to stay where they are.

@@ -34,7 +34,7 @@ final class RunningQuery: @unchecked Sendable {
     var since = Instant.now
     var connection: ReaderConnection?
     private var cursor: RowCursor?
-    private var isBeforeFirstRow = true
+    @exclusivity(unchecked) private var isBeforeFirstRow = true
     private let firstRow = Mutex(FirstRow.here)
 
     private enum FirstRow {
@@ -69,14 +69,15 @@ final class RunningQuery: @unchecked Sendable {
         var renewed = Instant.coarseNow
         var flushed = renewed
         while let row = try next(cursor) {
-            let isDue = sink.append(row)
+            var isDue = sink.append(row)
             let now = Instant.coarseNow
-            if now != renewed {
+            if now.nanoseconds != renewed.nanoseconds {
                 // This clock moves every few milliseconds. Each row by itself would cost more than many a row does.
                 gate.allow(timeout)
                 renewed = now
+                if now - flushed >= Self.flushInterval { isDue = true }
             }
-            guard isDue || now - flushed >= Self.flushInterval else { continue }
+            guard isDue else { continue }
             flushed = now
             switch sink.flush(resume: resume) {
             case .ready: break

@@ -195,19 +195,7 @@ package final class PreparedStatement {
     package func value(_ index: Int32) -> Value { cell(index).value }
 
     /// The value without a copy, valid until the next step.
-    func cell(_ index: Int32) -> Cell {
-        // Each `sqlite3_column_…` looks for the value anew, and for errors. No other thread uses the connection meanwhile.
-        let value = sqlite3_column_value(handle, index)
-        switch sqlite3_value_type(value) {
-        case SQLITE_INTEGER: return .integer(sqlite3_value_int64(value))
-        case SQLITE_FLOAT: return .real(sqlite3_value_double(value))
-        case SQLITE_TEXT:
-            guard let text = sqlite3_value_text(value) else { return .text(textBytes(index)) }
-            return .text(UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(value))))
-        case SQLITE_BLOB: return .blob(bytes(index))
-        default: return .null
-        }
-    }
+    func cell(_ index: Int32) -> Cell { Cell(column: index, of: handle) }
 
     /// Appends the value as changesets carry it.
     package func appendValue(_ index: Int32, to output: inout [UInt8]) {

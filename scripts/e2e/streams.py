@@ -29,7 +29,7 @@ class Stream:
 
     def readable(self):
         try:
-            data = self.socket.recv(1 << 18)
+            data = bytes(self.loop.buffer[:self.socket.recv_into(self.loop.buffer)])
         except BlockingIOError:
             return
         except OSError:
@@ -87,6 +87,8 @@ class Loop:
     def __init__(self):
         self.poll = select.epoll()
         self.callbacks = {}
+        # One for all: Python would have the system map so much memory for each read, however little comes.
+        self.buffer = memoryview(bytearray(1 << 18))
 
     def add(self, connection, callback):
         self.callbacks[connection.fileno()] = callback

@@ -2,6 +2,7 @@
 """How soon subscribers hear of a write, what they cost writers, and what they take of memory. Clients and agent share the cores."""
 
 import collections
+import gc
 import re
 import time
 
@@ -95,6 +96,8 @@ def latencies(agent, queries, rate, seconds, expected):
             others.rotate(-1)
 
     writers = Writers(loop, agent.api_port)
+    # Python would stop now and then to look through all that was heard, and events would seem late.
+    gc.disable()
     began, number, late = time.monotonic(), 0, 0
     while number < rate * seconds:
         due = int((time.monotonic() - began) * rate)
@@ -109,6 +112,7 @@ def latencies(agent, queries, rate, seconds, expected):
     while time.monotonic() < end and (len(writers.answered) < number - late or len(heard) < len(writers.answered) * expected):
         loop.run(0.002)
         read_others()
+    gc.enable()
     times = [max(0, at - writers.answered[change]) for change, at, stream in heard if stream in timed and change in writers.answered]
     for stream in streams:
         stream.close()

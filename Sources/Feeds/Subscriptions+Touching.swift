@@ -10,7 +10,8 @@ extension Subscriptions {
         guard !changed.isEmpty else { return }
         let end = now() + limits.turn
         var routes = ChangedRoutes()
-        for plan in orderedPlans where plan.tables.contains(where: { changed.changes($0) }) {
+        let plans = planIndex.plans(concernedBy: changed) { routes.values($0, in: changed, evaluator.schema.table(named: $0.table)) }
+        for plan in plans where plan.tables.contains(where: { changed.changes($0) }) {
             let opaqueTables = mutant == .forgetsSubqueries ? [] : plan.opaqueTables
             if plan.steps.isEmpty || opaqueTables.contains(where: { changed.changes($0) })
                 || plan.tables.contains(where: { changed.incomplete.contains($0) })
@@ -19,8 +20,9 @@ extension Subscriptions {
                 continue
             }
             for (index, step) in plan.steps.enumerated() where changed.changes(step.table) {
-                let question = ChangedRoutes.Question(table: step.table, columns: step.columns, routed: step.route?.column)
-                guard let values = routes.values(question, in: changed, evaluator.schema.table(named: step.table)) else { continue }
+                guard let values = routes.values(RouteQuestion(step), in: changed, evaluator.schema.table(named: step.table)) else {
+                    continue
+                }
                 let subscriptions = plan.subscriptions(whichMayTake: values, at: index)
                 guard !subscriptions.isEmpty else { continue }
                 let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
@@ -64,13 +66,7 @@ extension Subscriptions {
 /// What the changed rows of a turn have in the columns that queries are told apart by. Many queries ask the same of them, so the rows
 /// are looked at once for each question, and not for each query.
 private struct ChangedRoutes {
-    struct Question: Hashable {
-        var table: String
-        /// Rows count of which one of these has changed; nil: all.
-        var columns: [Int]?
-        /// The column whose values are wanted; nil: none.
-        var routed: Int?
-    }
+    typealias Question = RouteQuestion
 
     private var answers: [Question: Set<RoutingValue>?] = [:]
 

@@ -48,12 +48,10 @@ extension Subscriptions {
             }
         }
         var followed = Set(tables.map(\.table))
-        for plan in orderedPlans
-        where plan.subscriptions.contains(where: { $0.isFollowed || $0.isRunningLong })
-            || starting.contains(where: { $0.subscription.plan === plan })
-        {
-            followed.formUnion(plan.tables)
-        }
+        followed.formUnion(
+            planIndex.tables { plan in
+                plan.subscriptions.contains { $0.isFollowed || $0.isRunningLong } || starting.contains { $0.subscription.plan === plan }
+            })
         feed.follow(followed.sorted())
     }
 
@@ -72,7 +70,12 @@ extension Subscriptions {
     ///
     /// - Returns: why the database could not be read; nobody was told anything then, and the next turn looks at the changes.
     @discardableResult
-    public func take(_ commits: [CommittedChanges]) -> StoreError? {
+    public func take(_ commits: [CommittedChanges]) -> StoreError? { take(commits, beforeTelling: {}) }
+
+    /// As above.
+    ///
+    /// - Parameter beforeTelling: called when the results are up to date, unless there is an error.
+    package func take(_ commits: [CommittedChanges], beforeTelling: () -> Void) -> StoreError? {
         var changed = ChangedRows(commits)
         do throws(StoreError) {
             if !restricted.isEmpty { try admitAgain() }
@@ -88,7 +91,7 @@ extension Subscriptions {
         // The temporary tables of the new schema went with the snapshot.
         hasOldSchema = mayLoseSchema && !evaluator.connection.hasSnapshot
         evaluator.connection.closeSnapshot()
-        if evaluator.isCrowded { evaluator.forgetStatements(of: orderedPlans) }
+        if evaluator.isCrowded { evaluator.forgetStatements(of: planIndex.all) }
         let waiting = starting
         starting = []
         var started: [Start] = []
@@ -97,6 +100,7 @@ extension Subscriptions {
             if isReady { started.append(start) } else { starting.append(start) }
         }
         for start in started where owners[start.client.number] != nil { begin(start.client, of: start.subscription, start.request) }
+        beforeTelling()
         for subscription in news {
             for client in subscription.clients { send(to: client, of: subscription) }
             // Who is behind by more than a piece reads from the log.
@@ -152,7 +156,7 @@ extension Subscriptions {
 
     private func changeSchema() throws(StoreError) {
         try evaluator.reloadSchema()
-        (plans, orderedPlans) = ([:], [])
+        (plans, planIndex) = ([:], PlanIndex())
         for subscription in all {
             let columns = subscription.plan.columns
             stopLongRun(of: subscription)

@@ -45,8 +45,7 @@ public final class Subscriptions {
     private var byIdentity: [[UInt8]: Subscription] = [:]
     private var byID: [SubscriptionID: Subscription] = [:]
     var plans: [[UInt8]: QueryPlan] = [:]
-    /// Those in use, in the order in which they were made.
-    var orderedPlans: [QueryPlan] = []
+    var planIndex = PlanIndex()
     /// Clients of queries that have not run yet.
     var starting: [Start] = []
     var owners: [ClientNumber: Subscription] = [:]
@@ -108,8 +107,8 @@ public final class Subscriptions {
     /// Plans and subscriptions hold each other, and plans the statements that would keep the connection open.
     private func forgetAll() {
         for subscription in all { stopLongRun(of: subscription) }
-        for plan in orderedPlans { (plan.subscriptions, plan.routed, plan.statements) = ([], [:], PlanStatements()) }
-        (plans, orderedPlans) = ([:], [])
+        for plan in planIndex.all { (plan.subscriptions, plan.routed, plan.statements) = ([], [:], PlanStatements()) }
+        (plans, planIndex) = ([:], PlanIndex())
         (byIdentity, byID) = ([:], [:])
         (all, starting, owners) = ([], [], [:])
     }
@@ -229,7 +228,7 @@ public final class Subscriptions {
         if let known = plans[Array(query.text.utf8)] { return known }
         let plan = try evaluator.plan(query)
         plans[Array(query.text.utf8)] = plan
-        orderedPlans.append(plan)
+        planIndex.add(plan)
         return plan
     }
 
@@ -261,7 +260,7 @@ public final class Subscriptions {
     private func forgetIfUnused(_ plan: QueryPlan) {
         guard plan.subscriptions.isEmpty else { return }
         plans[Array(plan.text.utf8)] = nil
-        orderedPlans.removeAll { $0 === plan }
+        planIndex.remove(plan)
     }
 
     private func restore(_ saved: SubscriptionLog.Saved) {

@@ -44,6 +44,8 @@ final class QueryPlan {
         return RowLayout(visible: columns.count, partition: partition, others: keyColumns - partition)
     }
 
+    /// Greater for one that came later into the `PlanIndex`.
+    var number = 0
     var statements = PlanStatements()
     /// Those that share the plan, in the order in which they came.
     var subscriptions: [Subscription] = []

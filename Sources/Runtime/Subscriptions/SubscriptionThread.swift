@@ -39,10 +39,6 @@ final class SubscriptionThread: Sendable {
         case stop
     }
 
-    /// Between two turns that commits cause lies this much more than the first one took, within these bounds: so that many writes cost
-    /// little more than one, and writers keep most of the processor.
-    private static let restFactor = 2
-    private static let rest = Duration.microseconds(200)...Duration.milliseconds(8)
     /// After a turn in which the database could not be read.
     private static let restAfterFailure = Duration.milliseconds(50)
     /// For long queries, when all ends; and for the thread, when somebody wants to know its load.
@@ -146,10 +142,8 @@ final class SubscriptionThread: Sendable {
                 if Instant.now >= rested, state.withLock({ $0.hasChanges }) { fallthrough }
                 if subscriptions.needsTurn { turn(subscriptions, &failures, logger) }
             case .turn:
-                let began = Instant.now
-                turn(subscriptions, &failures, logger)
-                let rest = (Instant.now - began) * Self.restFactor
-                rested = .now + min(max(rest, Self.rest.lowerBound), Self.rest.upperBound)
+                let rest = turn(subscriptions, &failures, logger)
+                rested = .now + rest
             case .stop:
                 subscriptions.close()
                 return refuse("the node is on its way down")
@@ -176,7 +170,10 @@ final class SubscriptionThread: Sendable {
         return work ?? .turn
     }
 
-    private func turn(_ subscriptions: Subscriptions, _ failures: inout CauseLog, _ logger: Logger) {
+    /// - Returns: how long further commits are to wait.
+    @discardableResult
+    private func turn(_ subscriptions: Subscriptions, _ failures: inout CauseLog, _ logger: Logger) -> Duration {
+        let began = Instant.now
         subscriptions.prepareTurn()
         state.withLock {
             $0.hasChanges = false
@@ -194,16 +191,24 @@ final class SubscriptionThread: Sendable {
             return state.snapshot
         }
         var error = snapshot.error
-        if error == nil { error = subscriptions.take(snapshot.commits) } else { subscriptions.postpone(snapshot.commits) }
+        var evaluated = began
+        if error == nil {
+            error = subscriptions.take(snapshot.commits) { evaluated = .now }
+        } else {
+            subscriptions.postpone(snapshot.commits)
+        }
         for ending in subscriptions.takeEndings() {
             logger.warning("a followed query ended", metadata: ["query": "\(ending.query)", "reason": "\(ending.reason)"])
         }
-        guard let error else { return }
-        if let line = failures.line(error.description, now: .now) {
-            logger.warning("followed queries wait, because the database cannot be read", metadata: line)
+        if let error {
+            if let line = failures.line(error.description, now: .now) {
+                logger.warning("followed queries wait, because the database cannot be read", metadata: line)
+            }
+            // Nothing is lost. The next turn tries again.
+            usleep(useconds_t(Self.restAfterFailure.nanoseconds / 1_000))
+            evaluated = .now
         }
-        // Nothing is lost. The next turn tries again.
-        usleep(useconds_t(Self.restAfterFailure.nanoseconds / 1_000))
+        return TurnRest.after(evaluating: evaluated - began, telling: .now - evaluated, commits: snapshot.commits.count)
     }
 
     /// Opens the snapshot on the thread that commits, while ours waits for it.

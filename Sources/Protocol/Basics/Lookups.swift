@@ -33,7 +33,8 @@ extension ActorID {
 }
 
 // `Set` and `Dictionary` ask for `_rawHashValue`, whose default is SipHash: a fifth of what a chunk costs a node. These keys are random
-// bytes or digests already, and those that are kept come from members.
+// bytes or digests already, and those that are kept come from members. A member could choose names of chunks that collide whatever the
+// seed, so every set of those needs a bound.
 
 extension ActorID {
     public func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: mixed(mixed(high ^ UInt64(truncatingIfNeeded: seed)) ^ low)) }

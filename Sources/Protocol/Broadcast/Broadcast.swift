@@ -54,7 +54,7 @@ public struct Broadcast: ~Copyable {
         case neighbour
     }
 
-    /// How long chunks are kept while they gather. Repairs come sooner, and the cache would be at its bound all the time.
+    /// How long chunks are kept while they gather, or the cache would be at its bound all the time. A first repair comes sooner.
     private static let gatheredLifetime = Duration.milliseconds(1_500)
 
     let actor: ActorID
@@ -290,7 +290,9 @@ public struct Broadcast: ~Copyable {
     }
 
     private mutating func remember(_ payload: Payload, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
-        cache.lifetime = gathers(now: now) ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
+        // Further attempts across the world take seconds, and so do the grafts of former builds.
+        let isBrief = gathers(now: now) && map.strangers == 0 && !handovers.isAnybodySilent(now: now)
+        cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }

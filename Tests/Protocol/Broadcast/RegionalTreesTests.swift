@@ -138,6 +138,15 @@ import Testing
         #expect(net.sent.contains { $0.head?.count ?? 0 >= 8 })
     }
 
+    @Test("regional trees: while writes meet, chunks are kept briefly, but not by who waits for a repair", arguments: [false, true])
+    func keptForRepairs(isCut: Bool) {
+        let net = RegionalNet(40, regions: 2)
+        net.isLost = { isCut && $0.from == 0 && $0.to % 2 == 1 }
+        net.writeInTurn(versions: 850, bytes: 10)
+        let isKept = net.hosts[0].machine.cache.contains(Sample.id(0, 1))
+        #expect(isKept == isCut)
+    }
+
     @Test("regional trees: a node that leaves keeps nothing back for a batch")
     func leaving() {
         let net = RegionalNet(30, regions: 3)

@@ -67,6 +67,7 @@ package final class Attendant {
     @exclusivity(unchecked) private var reads = 0
     @exclusivity(unchecked) private var sleeps = 0
     @exclusivity(unchecked) private var isReading = false
+    @exclusivity(unchecked) private var isRetired = false
     /// Takes memory only as far as it is written.
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Attendant.readBytes, alignment: 16)
 
@@ -98,7 +99,7 @@ package final class Attendant {
     /// The loan that the thread has, or gets now; nil when it is to wait for work as usual.
     package func loan() -> Loan? {
         if let borrowed { return borrowed.loan }
-        guard sends >= Self.streak, let socket = latest else { return nil }
+        guard sends >= Self.streak, !isRetired, let socket = latest else { return nil }
         (sends, reads) = (0, 0)
         guard let loan = Loan(), let descriptor = socket.lend(as: loan) else { return nil }
         borrowed = Borrowed(socket: socket, loan: loan, descriptor: descriptor)
@@ -144,5 +145,11 @@ package final class Attendant {
         guard let borrowed = borrowed.take() else { return }
         sends = 0
         borrowed.socket.end(borrowed.loan)
+    }
+
+    /// Gives the socket back and borrows none again: for a thread that may be kept from running for long.
+    package func retire() {
+        isRetired = true
+        giveBack()
     }
 }

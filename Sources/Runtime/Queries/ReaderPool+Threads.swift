@@ -39,7 +39,7 @@ extension ReaderPool {
         Attendant.serving { attendant in
             while let work = nextOfClient(thread, attendant) ?? next(thread) {
                 switch work {
-                case .query(let query): perform(query)
+                case .query(let query): perform(query, on: thread, attendant)
                 case .read(let read, let connection): perform(read, connection)
                 }
             }
@@ -178,7 +178,7 @@ extension ReaderPool {
     /// A sync read that takes longer than this is given up; the peer asks again.
     private static let readTimeout = Duration.seconds(30)
 
-    private func perform(_ query: RunningQuery) {
+    private func perform(_ query: RunningQuery, on thread: ReaderThread, _ attendant: Attendant) {
         var failure: StoreError?
         do throws(StoreError) {
             guard try read(query) else { return }
@@ -194,6 +194,8 @@ extension ReaderPool {
         }
         query.connection?.gate.leave()
         let connection = query.finish()
+        // The client asks again as soon as it has the end. A thread that gives way may not run again for long after sending that.
+        if state.withLock({ _ in thread.isSpent }) { attendant.retire() }
         query.sink.close(failure)
         giveBack(connection) { state in
             query.place = .ended

@@ -102,6 +102,22 @@ private struct Talk {
         #expect(!hasLoan && !asked.isBorrowed)
     }
 
+    @Test("lending: a thread that has retired leaves the socket to the loop, however often it answers")
+    func retired() async throws {
+        let loans = try await talk { talk -> Int in
+            _ = talk.borrow()
+            talk.attendant.retire()
+            var count = 0
+            for _ in 0..<20 * Attendant.streak {
+                if talk.attendant.loan() != nil { count += 1 }
+                talk.send(Talk.request("/later"))
+                _ = talk.answer()
+            }
+            return count
+        }
+        #expect(loans == 0)
+    }
+
     @Test("lending: requests that come together are answered in their order, and the last may end the connection")
     func pipelined() async throws {
         let (paths, rest) = try await talk { talk in

@@ -33,7 +33,7 @@ PACKAGE = DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/ru
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-subscriptions bench-http bench-services bench-templates bench-operate fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
+.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-store-beside bench-subscriptions bench-http bench-services bench-templates bench-operate fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
 
 help: ## List every target
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,6 +166,10 @@ test-debian-unstable: deps ## Run the store's tests with the SQLite of Debian un
 bench-store: deps ## Measure the store beside plain SQLite, one JSON object a line (OPTIONS="--only write8 --rounds 3"; --instructions)
 	@$(SWIFT) build $(PLAIN) -c release --package-path Benchmarks --product StoreBenchmark >&2
 	@Benchmarks/.build/release/StoreBenchmark $(OPTIONS)
+
+bench-store-beside: deps ## The same for this store and that of an earlier commit, in turn (PREVIOUS=commit, OPTIONS="--only write8,merge8")
+	@$(SWIFT) build $(PLAIN) -c release --package-path Benchmarks --product StoreBenchmark >&2
+	@python3 scripts/measure/store_beside.py --previous "$(or $(PREVIOUS),a156ff9)" $(OPTIONS)
 
 bench-subscriptions: release ## Measure how soon subscribers hear of a write, and what they cost (OPTIONS="--seconds 5")
 	python3 scripts/measure/subscriptions.py --patina $(RELEASE) $(OPTIONS)

@@ -15,24 +15,24 @@ struct LocalWrites {
             defer { directory.empty() }
             let phases = [("insert", workload.inserts), ("update", workload.updates), ("delete", workload.deletes)]
             for (name, steps) in phases {
-                let transactions = ours.transactions(steps, batch: batch)
-                var (theirRate, ourRate) = (0.0, 0.0)
-                let runs = [
-                    { theirRate = rate(steps.count) { plain.run(steps, batch: batch) } },
-                    {
-                        ourRate = try rate(steps.count) {
-                            try ours.run(transactions)
-                            // What the store put off is part of what the rows cost.
-                            try ours.store.foldClocks()
-                        }
-                    },
-                ]
-                // Who comes first changes with the round, so that drift hits both alike.
-                for run in round % 2 == 0 ? runs : runs.reversed() { try run() }
-                results.add("\(name)\(columns)/\(batch)", ourRate, unit: "rows/s", plain: theirRate)
+                let found = try measure(steps, batch: batch, plain, ours)
+                results.add("\(name)\(columns)/\(batch)", found.ours, unit: "rows/s", plain: found.plain)
             }
             plain.close()
             ours.close()
+        }
+    }
+
+    private func measure(
+        _ steps: [Step], batch: Int, _ plain: PlainDatabase, _ ours: PatinaDatabase
+    ) throws -> (plain: Double, ours: Double) {
+        let transactions = ours.transactions(steps, batch: batch)
+        return try rates(rows: steps.count, batch: batch) {
+            plain.run(steps[$0], batch: batch)
+        } ours: { turn in
+            try ours.run(transactions[turn])
+            // What the store put off is part of what the rows cost.
+            if turn.upperBound == transactions.count { try ours.store.foldClocks() }
         }
     }
 
@@ -44,13 +44,8 @@ struct LocalWrites {
             let plain = PlainDatabase(path: directory.file("plain"), workload: workload)
             let ours = try PatinaDatabase(path: directory.file("patina"), workload: workload, tables: count)
             defer { directory.empty() }
-            let transactions = ours.transactions(workload.inserts, batch: 1)
-            let theirRate = rate(rows) { plain.run(workload.inserts, batch: 1) }
-            let ourRate = try rate(rows) {
-                try ours.run(transactions)
-                try ours.store.foldClocks()
-            }
-            results.add("tables\(count)/insert8/1", ourRate, unit: "rows/s", plain: theirRate)
+            let found = try measure(workload.inserts, batch: 1, plain, ours)
+            results.add("tables\(count)/insert8/1", found.ours, unit: "rows/s", plain: found.plain)
             plain.close()
             ours.close()
         }

@@ -26,6 +26,30 @@ func rate(_ count: Int, _ base: TimeBase = .processor, _ body: () throws -> Void
     return Double(count) / max(base.now() - start, 1e-9)
 }
 
+/// Rows per second of CPU time of two sides that do the same transactions; instructions for each row while those are counted.
+///
+/// They take turns, with a tenth of the transactions each time: the speed of a machine that is shared changes by a fifth within seconds,
+/// and that is to hit both alike.
+///
+/// - Parameters:
+///   - batch: rows of a transaction.
+///   - plain: is given the rows of its turn.
+///   - ours: is given the transactions of its turn.
+func rates(
+    rows: Int, batch: Int, plain: (Range<Int>) -> Void, ours: (Range<Int>) throws -> Void
+) rethrows -> (plain: Double, ours: Double) {
+    let transactions = (rows + batch - 1) / batch
+    if InstructionCounter.isOn { return (rate(rows) { plain(0..<rows) }, try rate(rows) { try ours(0..<transactions) }) }
+    let turns = min(10, transactions)
+    var seconds = (plain: 0.0, ours: 0.0)
+    for turn in 0..<turns {
+        let (first, end) = (transactions * turn / turns, transactions * (turn + 1) / turns)
+        seconds.plain += 1 / rate(1) { plain(first * batch..<min(rows, end * batch)) }
+        seconds.ours += 1 / (try rate(1) { try ours(first..<end) })
+    }
+    return (Double(rows) / seconds.plain, Double(rows) / seconds.ours)
+}
+
 func median(_ values: [Double]) -> Double {
     let sorted = values.sorted()
     guard !sorted.isEmpty else { return .nan }

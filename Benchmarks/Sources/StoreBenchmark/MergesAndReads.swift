@@ -24,11 +24,14 @@ struct MergesAndReads {
             let updated = try origin.record(origin.transactions(firstUpdates, batch: batch))
             let updatedAgain = try origin.record(origin.transactions(firstUpdates.map(Self.changed), batch: batch))
 
-            let inserts = rate(rows) { plain.run(workload.inserts, batch: batch) }
+            func measure(_ steps: [Step], _ versions: [[Chunk]]) throws -> (plain: Double, ours: Double) {
+                try rates(rows: rows, batch: batch, plain: { plain.run(steps[$0], batch: batch) }, ours: { try ours.apply(versions[$0]) })
+            }
             let suffix = "\(columns)/\(batch)"
-            results.add("merge-new\(suffix)", try rate(rows) { try ours.apply(inserted) }, unit: "rows/s", plain: inserts)
-            let updates = rate(rows) { plain.run(firstUpdates, batch: batch) }
-            results.add("merge-win\(suffix)", try rate(rows) { try ours.apply(updated) }, unit: "rows/s", plain: updates)
+            let new = try measure(workload.inserts, inserted)
+            results.add("merge-new\(suffix)", new.ours, unit: "rows/s", plain: new.plain)
+            let (updates, wins) = try measure(firstUpdates, updated)
+            results.add("merge-win\(suffix)", wins, unit: "rows/s", plain: updates)
             try ours.apply(updatedAgain)
             results.add("merge-stale\(suffix)", try rate(rows) { try ours.apply(stale) }, unit: "rows/s", plain: updates)
             results.add("merge-duplicate\(suffix)", try rate(rows) { try ours.apply(stale) }, unit: "rows/s", plain: updates)

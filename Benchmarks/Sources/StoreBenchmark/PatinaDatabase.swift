@@ -24,14 +24,14 @@ final class PatinaDatabase {
         steps.grouped(by: batch).map { group in group.map { Statement(sql[$0.kind], .positional($0.parameters)) } }
     }
 
-    func run(_ transactions: [[Statement]]) throws {
+    func run(_ transactions: some Sequence<[Statement]>) throws {
         for transaction in transactions { _ = try store.transact(transaction) }
     }
 
     /// Runs the transactions and returns the chunks of each version.
     func record(_ transactions: [[Statement]]) throws -> [[Chunk]] { try transactions.map { try store.transact($0).chunks } }
 
-    func apply(_ versions: [[Chunk]]) throws {
+    func apply(_ versions: some Sequence<[Chunk]>) throws {
         for chunks in versions {
             guard case .applied(_, let refused) = store.perform(.apply(chunks: chunks, empties: [])), refused.isEmpty else {
                 fatalError("a version was refused")

@@ -40,10 +40,12 @@ final class PlainDatabase {
         return statement
     }
 
-    func run(_ steps: [Step], batch: Int) {
-        for group in steps.grouped(by: batch) {
+    func run(_ steps: [Step], batch: Int) { run(steps[...], batch: batch) }
+
+    func run(_ steps: ArraySlice<Step>, batch: Int) {
+        for first in stride(from: steps.startIndex, to: steps.endIndex, by: batch) {
             run(begin)
-            for step in group {
+            for step in steps[first..<min(first + batch, steps.endIndex)] {
                 let statement = statements[step.kind]
                 for (offset, value) in step.parameters.enumerated() { bind(statement, Int32(offset + 1), value) }
                 run(statement)

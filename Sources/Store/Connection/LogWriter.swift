@@ -32,9 +32,11 @@ private final class LogWriter {
     var lastRead: Int64 = -1
     /// The file does not hold what was written to it. Nothing is read from it any more.
     var isLost = false
+    /// While a checkpoint runs: where the log ended before it was synced.
+    var durable: (index: LogIndex, end: (salts: UInt64, frames: UInt32))?
 
     /// Bound of what is put together. SQLite's own VFS takes less than 128 KiB at once.
-    private static let bufferBytes = 64 << 10
+    private static let bufferBytes = 124 << 10
     private static let headerBytes: Int64 = 32
     private static let frameHeaderBytes = 24
     /// Within a frame's header.
@@ -222,6 +224,9 @@ extension Connection {
         return true
     }
 
+    /// For a checkpoint: the log is durable up to `end`, so that SQLite need not sync it again unless it goes on. Nil ends that.
+    func noteDurableLog(_ durable: (index: LogIndex, end: (salts: UInt64, frames: UInt32))?) { logWriter?.durable = durable }
+
     /// Nil where the log is written as SQLite does it.
     private var logWriter: LogWriter? {
         guard let file = logFile, file.pointee.pMethods == logMethods else { return nil }
@@ -295,7 +300,12 @@ private func makeLogMethods() -> sqlite3_io_methods {
         }
     }
     methods.xTruncate = { file, size in flushed(file) { log, _ in log.truncate(to: size) } }
-    methods.xSync = { file, flags in flushed(file) { $0.methods.xSync($1, flags) } }
+    methods.xSync = { file, flags in
+        flushed(file) { log, below in
+            if let durable = log.durable, durable.index.position == durable.end { return SQLITE_OK }
+            return log.methods.xSync(below, flags)
+        }
+    }
     methods.xFileSize = { file, size in flushed(file) { $0.methods.xFileSize($1, size) } }
     methods.xLock = { file, level in flushed(file) { $0.methods.xLock($1, level) } }
     methods.xUnlock = { file, level in flushed(file) { $0.methods.xUnlock($1, level) } }

@@ -137,11 +137,11 @@ extension Connection {
     ) throws(StoreError) -> Checkpointer.Outcome {
         guard watch?.willMove(self) ?? true else { return .empty }
         defer { watch?.hasMoved(self) }
-        return try checkpoint(noting: marks, index: index, synchronous) { watch?.note($0) }
+        return try checkpoint(noting: marks, index: index, synchronous, watch: watch)
     }
 
     private func checkpoint(
-        noting marks: ReservationFile?, index: LogIndex?, _ synchronous: Synchronous, isWhole: (PageWitness?) -> Void
+        noting marks: ReservationFile?, index: LogIndex?, _ synchronous: Synchronous, watch: PageWatch?
     ) throws(StoreError) -> Checkpointer.Outcome {
         guard let marks, let index else { return try checkpoint() }
         let position = index.position
@@ -153,12 +153,18 @@ extension Connection {
             throw .sqlite(code: SQLITE_FULL, message: "the disk is full: the database has no room to grow by what is in its log", sql: nil)
         }
         // The mark vouches for frames that are durable. With `full` each commit has seen to that.
-        if synchronous == .normal { try sync(logFile) }
+        if synchronous == .normal {
+            try sync(logFile)
+            noteDurableLog((index, position))
+        }
+        defer { noteDurableLog(nil) }
         // That the database can do without the log, or is as the last one left it, must not be believed any more, whatever happens.
         try marks.write(LogMark(salts: position.salts, frames: position.frames, isWhole: false), durably: mark?.isWhole ?? false)
         let outcome = try checkpoint()
         if outcome.logPages > 0, outcome.waitingPages == 0 {
-            isWhole(PageWitness(self, salts: position.salts, frames: position.frames))
+            // A simulated disk has no watch, and is read all the same: its faults are drawn read by read.
+            let witness = PageWitness(self, salts: position.salts, frames: position.frames, index: watch == nil ? nil : index)
+            watch?.note(witness)
             try marks.write(LogMark(salts: position.salts, frames: position.frames, isWhole: true), durably: false)
         }
         return outcome

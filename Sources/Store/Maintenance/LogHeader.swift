@@ -102,7 +102,11 @@ enum LogHeader {
     }
 
     static func readContent(_ log: UnsafeMutablePointer<sqlite3_file>, ofFrame frame: Int64, pageBytes: Int64) -> [UInt8]? {
-        read(log, Int(pageBytes), at: Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes) + frameHeaderBytes)
+        read(log, Int(pageBytes), at: offset(ofPageIn: frame, pageBytes: pageBytes))
+    }
+
+    static func offset(ofPageIn frame: Int64, pageBytes: Int64) -> Int64 {
+        Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes) + frameHeaderBytes
     }
 
     static func read(_ log: UnsafeMutablePointer<sqlite3_file>, _ count: Int, at offset: Int64) -> [UInt8]? {

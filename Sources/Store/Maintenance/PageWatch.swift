@@ -10,6 +10,12 @@ import Synchronization
 /// must be as it was, or as a frame has it that may have been moved since. Of a log that somebody else has begun anew nothing can be told;
 /// then the pages are remembered as they are.
 final class PageWatch: Sendable {
+    private struct Page {
+        /// Counts from 1.
+        var number: UInt32
+        var content: Fingerprint
+    }
+
     private struct Note {
         /// Of the log, and how much of it had been moved.
         var salts: UInt64
@@ -18,7 +24,7 @@ final class PageWatch: Sendable {
         var isSettled: Bool
         /// Of the file.
         var bytes: Int64
-        var pages: [PageWitness.Page]
+        var pages: [Page]
     }
 
     private struct State {
@@ -73,7 +79,11 @@ final class PageWatch: Sendable {
     /// - Returns: that log and its length; nil when the log goes on.
     func willWrite(_ connection: Connection) -> (salts: UInt64, frames: UInt32)? {
         guard let index = LogIndex(connection), index.frames > 0, index.moved == index.frames else { return nil }
-        _ = isOverwritten(connection)
+        state.withLockIfAvailable { state in
+            // Mostly the checkpoint has seen to it. What has changed since is no frame's doing, and the next look finds it as well.
+            if let note = state.note, note.isSettled, (note.salts, note.moved) == index.position { return }
+            Self.look(connection, &state)
+        }
         return index.position
     }
 
@@ -109,65 +119,64 @@ final class PageWatch: Sendable {
             guard frames > 0 else { return }
             let file = DatabaseFile(descriptor: descriptor, pageBytes: index.pageBytes)
             let now = (moved: index.moved, isSettled: index.moved == index.attempted, bytes: file.bytes)
+            // Each page is read once.
+            var present: [(number: UInt32, content: Fingerprint?)] = []
             if let note = state.note, note.salts == salts {
+                present = note.pages.map { ($0.number, file.content(of: $0.number)) }
+                let changed = zip(note.pages, present).filter { $0.content != $1.content }.map(\.1)
                 let isUntouched = note.moved == now.moved && note.isSettled && now.isSettled
                 let isForeign =
                     isUntouched
-                    ? now.bytes < note.bytes || note.pages.contains { file.content(of: $0.number) != $0.content }
-                    : hasForeignPage(note, file, log, index, frames: (note.moved <= now.moved ? min(note.moved, frames) : 0)..<frames)
+                    ? now.bytes < note.bytes || !changed.isEmpty
+                    : hasForeignPage(changed, file, log, index, frames: (note.moved <= now.moved ? min(note.moved, frames) : 0)..<frames)
                 // The writer of another process may have begun the log anew meanwhile.
                 if isForeign, index.position.salts == salts { state.isOverwritten = true }
                 if isUntouched || isForeign { return }
             }
             let known = state.note?.pages.map(\.number) ?? state.numbers
-            let pages = numbers(known, file, log, moved: now.moved).compactMap { number in
-                file.content(of: number).map { PageWitness.Page(number: number, content: $0) }
+            let pages = numbers(known, file, index, moved: now.moved, bytes: now.bytes).compactMap { number in
+                (present.first { $0.number == number }?.content ?? file.content(of: number)).map { Page(number: number, content: $0) }
             }
             guard index.position.salts == salts else { return }
             state.note = Note(salts: salts, moved: now.moved, isSettled: now.isSettled, bytes: now.bytes, pages: pages)
         }
     }
 
-    /// True when a page is neither as it was nor as one of the frames has it.
+    /// True when one of the pages, which are not as they were, is not as one of the frames has it either.
     private static func hasForeignPage(
-        _ note: Note, _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>, _ index: LogIndex, frames: Range<UInt32>
+        _ pages: [(number: UInt32, content: Fingerprint?)], _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>,
+        _ index: LogIndex, frames: Range<UInt32>
     ) -> Bool {
-        var changed: [UInt32: Fingerprint] = [:]
+        var changed: [Page] = []
         let hole = file.hole
-        for page in note.pages {
-            let present = file.content(of: page.number)
-            guard present != page.content else { continue }
+        for page in pages {
             // What the database no longer needed may have been cut off, and may be there again as a hole. The first page is always there.
-            guard let present, present != hole else {
+            guard let present = page.content, present != hole else {
                 if page.number == 1 { return true }
                 continue
             }
-            changed[page.number] = present
+            changed.append(Page(number: page.number, content: present))
         }
-        func explain(by frame: UInt32) {
-            guard let number = LogHeader.readPage(log, ofFrame: Int64(frame), pageBytes: file.pageBytes), let present = changed[number],
-                let moved = LogHeader.readContent(log, ofFrame: Int64(frame), pageBytes: file.pageBytes)
-            else { return }
-            if PageWitness.fingerprint(moved) == present { changed[number] = nil }
+        func explain(_ number: UInt32?, by frame: UInt32) {
+            guard let place = changed.firstIndex(where: { $0.number == number }) else { return }
+            if file.content(ofFrame: frame, in: log) == changed[place].content { changed.remove(at: place) }
         }
         // The newest frame of a page is the one that was moved, mostly. Each look at the log is a system call, so its index is asked
         // where to look; only what that does not explain has all frames read.
-        let hints = index.frames(in: frames, holding: note.pages.map(\.number).filter { changed[$0] != nil })
-        for hint in hints.reversed() where changed[hint.page] != nil { explain(by: hint.frame) }
-        for frame in frames.reversed() where !changed.isEmpty { explain(by: frame) }
+        for hint in index.frames(in: frames, holding: changed.map(\.number)).reversed() { explain(hint.page, by: hint.frame) }
+        for frame in frames.reversed() {
+            if changed.isEmpty { break }
+            explain(LogHeader.readPage(log, ofFrame: Int64(frame), pageBytes: file.pageBytes), by: frame)
+        }
         return !changed.isEmpty
     }
 
     /// The first page and the last, some that were moved last, and some of those that were looked at before.
-    private static func numbers(
-        _ known: [UInt32], _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>, moved: UInt32
-    ) -> [UInt32] {
+    private static func numbers(_ known: [UInt32], _ file: DatabaseFile, _ index: LogIndex, moved: UInt32, bytes: Int64) -> [UInt32] {
         let distance = max(1, Int(moved) / pageLimit)
-        let newest = stride(from: Int64(moved) - 1, through: 0, by: -distance).prefix(pageLimit).compactMap {
-            LogHeader.readPage(log, ofFrame: $0, pageBytes: file.pageBytes)
-        }
+        let newest = stride(from: Int(moved) - 1, through: 0, by: -distance).prefix(pageLimit).compactMap { index.page(ofFrame: $0) }
         var numbers: [UInt32] = []
-        for number in [1, UInt32(clamping: file.bytes / file.pageBytes)] + newest + known.prefix(pageLimit)
+        for number in [1, UInt32(clamping: bytes / file.pageBytes)] + newest + known.prefix(pageLimit)
         where number > 0 && !numbers.contains(number) { numbers.append(number) }
         return numbers
     }
@@ -184,14 +193,44 @@ private struct DatabaseFile {
     }
 
     /// What a page of zeros has.
-    var hole: Fingerprint { PageWitness.fingerprint([UInt8](repeating: 0, count: Int(pageBytes))) }
+    var hole: Fingerprint? {
+        content { page in
+            page.initializeMemory(as: UInt8.self, repeating: 0)
+            return true
+        }
+    }
 
     /// Nil when the file does not have all of the page.
     func content(of page: UInt32) -> Fingerprint? {
-        withUnsafeTemporaryAllocation(byteCount: Int(pageBytes), alignment: 8) { memory in
-            let bytes = UnsafeRawBufferPointer(rebasing: memory[..<Int(pageBytes)])
-            let count = pread(descriptor, memory.baseAddress, bytes.count, off_t(Int64(page) - 1) * off_t(pageBytes))
-            return count == bytes.count ? PageWitness.fingerprint(bytes: bytes) : nil
+        content { pread(descriptor, $0.baseAddress, $0.count, off_t(Int64(page) - 1) * off_t(pageBytes)) == $0.count }
+    }
+
+    /// Of the page in a frame of the database's log.
+    func content(ofFrame frame: UInt32, in log: UnsafeMutablePointer<sqlite3_file>) -> Fingerprint? {
+        let offset = LogHeader.offset(ofPageIn: Int64(frame), pageBytes: pageBytes)
+        return content { log.pointee.pMethods.pointee.xRead(log, $0.baseAddress, Int32($0.count), offset) == SQLITE_OK }
+    }
+
+    /// In four lanes that do not wait for each other. No step loses what its lane had. The result is never stored.
+    private func content(_ fill: (UnsafeMutableRawBufferPointer) -> Bool) -> Fingerprint? {
+        func mix(_ lane: inout UInt64, _ word: UInt64) {
+            let product = (lane ^ word) &* 0x9E37_79B9_7F4A_7C15
+            lane = product << 29 | product >> 35
+        }
+        return withUnsafeTemporaryAllocation(of: UInt64.self, capacity: Int(pageBytes) / 8) { words in
+            guard fill(UnsafeMutableRawBufferPointer(words)) else { return nil }
+            var (first, second, third, fourth): (UInt64, UInt64, UInt64, UInt64) = (1, 2, 3, 4)
+            for place in 0..<words.count / 4 {
+                mix(&first, words[4 &* place])
+                mix(&second, words[4 &* place &+ 1])
+                mix(&third, words[4 &* place &+ 2])
+                mix(&fourth, words[4 &* place &+ 3])
+            }
+            var hasher = Fingerprint.Hasher(seed: first)
+            hasher.combine(second)
+            hasher.combine(third)
+            hasher.combine(fourth)
+            return hasher.finish()
         }
     }
 }

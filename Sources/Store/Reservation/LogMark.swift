@@ -104,6 +104,12 @@ struct LogIndex {
         return found
     }
 
+    /// The page that a frame holds; a hint as well.
+    func page(ofFrame frame: Int) -> UInt32? {
+        let (number, slot) = (frame + Self.headerSlots).quotientAndRemainder(dividingBy: Self.regionSlots)
+        return (number == 0 ? memory : Self.region(Int32(number), of: file))?.load(fromByteOffset: 4 * slot, as: UInt32.self)
+    }
+
     /// Frames of the log that are committed.
     var frames: UInt32 { memory.load(fromByteOffset: Self.framesOffset, as: UInt32.self) }
     /// Pages of the database, as the newest committed frame says.

@@ -8,12 +8,6 @@ import PatinaProtocol
 /// they were. So each sector is as the log found it, or as one of its frames has it, or somebody has put it there past SQLite. Of any other
 /// log the witness says nothing, and nothing less than this proof costs anybody a log.
 struct PageWitness: Hashable {
-    struct Page: Hashable {
-        /// Counts from 1.
-        var number: UInt32
-        var content: Fingerprint
-    }
-
     /// A page as it was.
     struct Witnessed: Hashable {
         /// Counts from 1.
@@ -37,14 +31,19 @@ struct PageWitness: Hashable {
 
     /// What a complete checkpoint of so many frames has left: the pages of the newest frame and of some before it. Nil when they cannot be
     /// read.
-    init?(_ connection: Connection, salts: UInt64, frames: UInt32) {
+    ///
+    /// - Parameter index: tells which pages the frames have, without a system call; any page is a witness. Nil: the log is asked.
+    init?(_ connection: Connection, salts: UInt64, frames: UInt32, index: LogIndex? = nil) {
         guard frames > 0, let log = connection.logFile, let database = connection.databaseFile,
             let pageBytes = LogHeader.readPageBytes(log, database)
         else { return nil }
         (self.salts, self.frames, pages) = (salts, frames, [])
         let distance = max(1, frames / UInt32(Self.pageLimit))
         for back in stride(from: 0, to: frames, by: Int(distance)).prefix(Self.pageLimit) {
-            guard let number = LogHeader.readPage(log, ofFrame: Int64(frames - 1 - back), pageBytes: pageBytes),
+            let frame = Int64(frames - 1 - back)
+            let hint = index?.page(ofFrame: Int(frame)).flatMap { $0 > 0 ? $0 : nil }
+            if pages.contains(where: { $0.number == hint }) { continue }
+            guard let number = hint ?? LogHeader.readPage(log, ofFrame: frame, pageBytes: pageBytes),
                 let sectors = Self.sectors(of: number, database, pageBytes: pageBytes)
             else { return nil }
             if !pages.contains(where: { $0.number == number }) { pages.append(Witnessed(number: number, sectors: sectors)) }
@@ -117,21 +116,24 @@ struct PageWitness: Hashable {
         LogHeader.read(database, Int(pageBytes), at: (Int64(page) - 1) * pageBytes).map(sectors)
     }
 
+    /// Two sectors at a time: a hasher waits for its own multiplications.
     private static func sectors(_ page: [UInt8]) -> [UInt64] {
         let count = page.count / sectorsOfPage
-        return page.withUnsafeBytes { bytes in
-            (0..<sectorsOfPage).map { fingerprint(bytes: UnsafeRawBufferPointer(rebasing: bytes[($0 * count)..<(($0 + 1) * count)])).high }
+        var sectors: [UInt64] = []
+        sectors.reserveCapacity(sectorsOfPage)
+        page.withUnsafeBytes { bytes in
+            for sector in stride(from: 0, to: sectorsOfPage, by: 2) {
+                var (one, other) = (Fingerprint.Hasher(seed: magic), Fingerprint.Hasher(seed: magic))
+                for word in 0..<count / 8 {
+                    let offset = sector &* count &+ 8 &* word
+                    one.combine(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)))
+                    other.combine(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset &+ count, as: UInt64.self)))
+                }
+                sectors.append(one.finish().high)
+                sectors.append(other.finish().high)
+            }
         }
-    }
-
-    static func fingerprint(_ bytes: [UInt8]) -> Fingerprint { bytes.withUnsafeBytes(fingerprint(bytes:)) }
-
-    static func fingerprint(bytes: UnsafeRawBufferPointer) -> Fingerprint {
-        var hasher = Fingerprint.Hasher(seed: magic)
-        for word in 0..<bytes.count / 8 {
-            hasher.combine(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * word, as: UInt64.self)))
-        }
-        return hasher.finish()
+        return sectors
     }
 
     private static func fingerprint(_ words: [UInt64]) -> Fingerprint {

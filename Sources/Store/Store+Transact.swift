@@ -49,16 +49,29 @@ extension Store {
         return outcome
     }
 
+    /// The one that has run last, and is not back in the cache yet: a long transaction has the same text again and again.
+    private typealias LastStatement = (sql: String, compiled: PreparedStatement)
+
+    private func recycle(_ last: inout LastStatement?) {
+        guard let (sql, compiled) = last.take() else { return }
+        connection.recycle(compiled, sql)
+    }
+
     /// Runs the statements of one transaction.
     private func run(_ statements: [Statement], _ willRun: () -> Void) throws(StoreError) -> [StatementResult] {
         var results: [StatementResult] = []
         results.reserveCapacity(statements.count)
         var start = now()
         var returned = 0
+        var last: LastStatement?
+        defer { recycle(&last) }
         for statement in statements {
             willRun()
-            if let visible = context.visible { try admit(statement, to: visible) }
-            var result = try run(statement, &returned)
+            if let visible = context.visible {
+                recycle(&last)
+                try admit(statement, to: visible)
+            }
+            var result = try run(statement, &returned, after: &last)
             // One reading ends a statement and begins the next.
             let end = now()
             result.duration = end - start
@@ -69,9 +82,10 @@ extension Store {
     }
 
     /// - Parameter returned: bytes that the transaction's statements have returned so far.
-    private func run(_ statement: Statement, _ returned: inout Int) throws(StoreError) -> StatementResult {
+    private func run(_ statement: Statement, _ returned: inout Int, after last: inout LastStatement?) throws(StoreError) -> StatementResult
+    {
         // What is bound belongs to the parameters. Those of a large transaction are made anew by each reading, so these have to stay until
-        // the compiled statement has let go of them.
+        // the compiled statement has run. It does not run again before all of its parameters are bound anew.
         var statement = statement
         statement.parameters = statement.parameters
         defer { withExtendedLifetime(statement) {} }
@@ -83,8 +97,7 @@ extension Store {
             context.phase = .own
         }
         do throws(StoreError) {
-            let prepared = try compile(statement.sql)
-            defer { connection.recycle(prepared, statement.sql) }
+            let prepared = try compile(statement.sql, after: &last)
             if prepared.updates == nil { try examine(prepared, prepared.compiledText(of: statement.sql)) }
             context.updates = prepared.updates
             if let insert = prepared.keylessInsert, insert.needsKeys(statement.parameters) {
@@ -103,6 +116,17 @@ extension Store {
             }
             throw error.isOutOfMemory ? Self.outOfMemory : error
         }
+    }
+
+    private func compile(_ sql: String, after last: inout LastStatement?) throws(StoreError) -> PreparedStatement {
+        if let (text, compiled) = last, StatementCache.haveSameBytes(text, sql) {
+            connection.interrupter.boundPatterns(for: sql)
+            return compiled
+        }
+        recycle(&last)
+        let compiled = try compile(sql)
+        last = (sql, compiled)
+        return compiled
     }
 
     /// A text of some hundred bytes can become a statement of gigabytes.

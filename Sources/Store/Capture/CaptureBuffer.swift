@@ -135,24 +135,28 @@ struct CaptureBuffer {
         append(.insert, table: index, rowid: rowid, from: key.lowerBound, payload: start)
     }
 
-    /// Appends the value of every column. They are put together beside the buffer, which is asked for room once.
+    /// Appends the value of every column. Small ones are put together beside the buffer, which is asked for room once.
     private mutating func appendAll(_ values: HookValues, _ table: Table) {
-        let columns = table.capture
-        withUnsafeTemporaryAllocation(of: HookValue.self, capacity: columns.count) { row in
-            var size = 0
+        let (columns, limit) = (table.capture, valueLimit)
+        withUnsafeTemporaryAllocation(byteCount: Self.gatheredBytes, alignment: 1) { memory in
+            var writer = EncodedValues(memory)
             for number in columns.indices {
                 let value = values.inserted(columns[number].hook).normalized(columns[number].affinity)
-                row.initializeElement(at: number, to: value)
-                size += value.encodedLimit
-                if value.contentBytes > valueLimit { noteTooLarge(number, of: table) }
-            }
-            withUnsafeTemporaryAllocation(byteCount: size, alignment: 1) { memory in
-                var writer = EncodedValues(memory)
-                for number in columns.indices { writer.append(row[number]) }
+                if value.contentBytes > limit { noteTooLarge(number, of: table) }
+                guard writer.written.count + value.encodedLimit > memory.count else {
+                    writer.append(value)
+                    continue
+                }
                 bytes.append(contentsOf: writer.written)
+                writer = EncodedValues(memory)
+                value.append(to: &bytes)
             }
+            bytes.append(contentsOf: writer.written)
         }
     }
+
+    /// As much as Swift puts on the stack.
+    private static var gatheredBytes: Int { 1_024 }
 
     private mutating func noteTooLarge(_ column: Int, of table: Table) {
         violation =

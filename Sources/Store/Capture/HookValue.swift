@@ -10,6 +10,7 @@ enum HookValue {
     case text(UnsafeRawBufferPointer)
     case blob(UnsafeRawBufferPointer)
 
+    @inline(__always)
     init(_ value: OpaquePointer?) {
         switch sqlite3_value_type(value) {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(value))
@@ -133,6 +134,7 @@ struct HookValues {
 
     private func hidden(_ image: ExactValues.Image) -> HookValue { exactValues._withUnsafeGuaranteedRef { $0.hidden(image) } }
 
+    @inline(__always)
     private func new(_ index: Int32, _ image: ExactValues.Image) -> HookValue {
         if index < 0 { return index == HookIndexes.hiddenIndex ? hidden(image) : .integer(newRowid) }
         var value: OpaquePointer?

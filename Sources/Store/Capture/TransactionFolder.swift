@@ -13,7 +13,7 @@ struct TransactionFolder {
     private var undone: [(end: Int, rows: [(row: Int, before: PendingRow)])] = []
     /// False while the rows are few enough to be searched one by one.
     private let usesIndex: Bool
-    private static let searchedRows = 6
+    private static let searchedRows = 16
     /// A row or cell went over `CellRun.versionLimit`, if only for a while.
     private var reachedLimit = false
     /// In some tables every insertion leaves a sentinel, which no change of the row replaces: see `Table.retention`.
@@ -243,7 +243,7 @@ struct TransactionFolder {
         } else {
             row.causalLength = 1
         }
-        result.rows.append(row)
+        result.rows.append(consume row)
         if usesIndex { index.insert(hash, result.rows.count - 1) }
         return result.rows.count - 1
     }

@@ -22,7 +22,9 @@ struct TransactionWriter {
         let insertsAlone =
             folded.rows.count >= Self.directInserts && folded.rows.allSatisfy { $0.freshSequence != nil && $0.origin == .none }
         // First what goes, then what comes: a new row may have the rowid of an old one.
-        for row in folded.rows where isTouched(row) {
+        for index in folded.rows.indices where folded.rows[index].origin != .none {
+            let row = folded.rows[index]
+            guard isTouched(row) else { continue }
             let table = tables[row.table]
             switch row.origin {
             case .none: break

@@ -29,9 +29,27 @@ struct ClockLog {
     private static let byKey: UInt64 = 4
 
     mutating func set(_ table: Table, rowid: Int64, _ key: UnsafeRawBufferPointer, record: [UInt8]) {
-        appendPlace(.clock, table, rowid, key)
-        appendVarint(UInt64(record.count), to: &bytes)
-        bytes.append(contentsOf: record)
+        guard table.keying != .packedKey else {
+            appendKey(.clock, table, key)
+            appendVarint(UInt64(record.count), to: &bytes)
+            return bytes.append(contentsOf: record)
+        }
+        // The array is asked for room once.
+        withUnsafeTemporaryAllocation(byteCount: 3 * HookValue.longestVarint + record.count, alignment: 1) { memory in
+            var writer = EncodedValues(memory)
+            writer.appendVarint(UInt64(table.id) << 3 | Operation.clock.rawValue)
+            writer.appendVarint(step(to: rowid))
+            writer.appendVarint(UInt64(record.count))
+            record.withUnsafeBytes { writer.append($0) }
+            bytes.append(contentsOf: writer.written)
+        }
+    }
+
+    /// A rowid as the log has it.
+    private mutating func step(to rowid: Int64) -> UInt64 {
+        let difference = rowid &- lastRowid
+        lastRowid = rowid
+        return UInt64(bitPattern: difference << 1 ^ difference >> 63)
     }
 
     mutating func drop(_ table: Table, rowid: Int64, _ key: UnsafeRawBufferPointer) { appendPlace(.droppedClock, table, rowid, key) }
@@ -47,9 +65,8 @@ struct ClockLog {
     private mutating func appendPlace(_ operation: Operation, _ table: Table, _ rowid: Int64, _ key: UnsafeRawBufferPointer) {
         guard table.keying != .packedKey else { return appendKey(operation, table, key) }
         appendVarint(UInt64(table.id) << 3 | operation.rawValue, to: &bytes)
-        let difference = rowid &- lastRowid
-        appendVarint(UInt64(bitPattern: difference << 1 ^ difference >> 63), to: &bytes)
-        lastRowid = rowid
+        let step = step(to: rowid)
+        appendVarint(step, to: &bytes)
     }
 
     private mutating func appendKey(_ operation: Operation, _ table: Table, _ key: UnsafeRawBufferPointer) {

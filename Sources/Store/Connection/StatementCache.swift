@@ -31,7 +31,7 @@ struct StatementCache {
     }
 
     /// Texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
-    private static func haveSameBytes(_ left: String, _ right: String) -> Bool {
+    static func haveSameBytes(_ left: String, _ right: String) -> Bool {
         var (left, right) = (left, right)
         return left.withUTF8 { left in
             right.withUTF8 { right in

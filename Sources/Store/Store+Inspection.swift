@@ -38,7 +38,8 @@ extension Store {
         for table in catalog.tables {
             // By name, because nodes may have declared their columns in different orders, and names in different spellings.
             let names = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(folded).sorted()
-            let statement = try connection.statement("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")
+            // Seldom asked for, and too large to be kept by each of thousands of stores.
+            let statement = try connection.prepareUncached("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")
             let labels = names.map { Array($0.utf8) }
             var head = Fingerprint.Hasher(seed: 0x726F_7773)
             head.combine(folded(table.name))

@@ -92,21 +92,31 @@ extension Store {
         return known.reversed().map { MemberLife.Home(name: UInt64(bitPattern: $0.home), floor: UInt64(clamping: $0.floor)) }
     }
 
+    /// Gives the connection `StoreOptions.pages`. Nil unless it is the first to open them.
+    static func attachPages(_ connection: Connection, _ options: StoreOptions) throws(StoreError) -> Identity? {
+        guard let pages = options.pages else { return nil }
+        let actor = if let given = options.identity { given } else { try freshIdentity() }
+        let isFirst = pages.attach(to: connection, as: actor)
+        if options.sharesMemory { try pages.handOver(connection) }
+        return isFirst ? firstIdentity(actor, options) : nil
+    }
+
+    /// Of a copy of a template that has just got its actor.
+    private static func firstIdentity(_ actor: ActorID, _ options: StoreOptions) -> Identity {
+        let facts = VersionPlan.Facts(actor: actor, generation: 0, head: 0, newest: nil, isRestored: false, wall: options.wallClock())
+        let plan = VersionPlan(unreserved: facts)
+        return Identity(sites: SiteTable(actor), site: 0, plan: plan, reserved: plan.floor + VersionReservation.block, isEmpty: true)
+    }
+
     /// Creates our tables in a new database, and counts this opening. What this returns is durable, whatever `synchronous` says.
     ///
     /// - Parameter reservation: written before the database counts the opening, so that it is never behind the database; nil in memory.
     static func openIdentity(
         _ connection: Connection, _ options: StoreOptions, _ reservation: ReservationFile?
     ) throws(StoreError) -> Identity {
-        if let template = options.template {
+        if options.template != nil {
             let actor = if let given = options.identity { given } else { try freshIdentity() }
-            if try template.begin(connection, as: actor) {
-                let facts = VersionPlan.Facts(
-                    actor: actor, generation: 0, head: 0, newest: nil, isRestored: false, wall: options.wallClock())
-                let plan = VersionPlan(unreserved: facts)
-                return Identity(
-                    sites: SiteTable(actor), site: 0, plan: plan, reserved: plan.floor + VersionReservation.block, isEmpty: true)
-            }
+            if try StoreTemplate.begin(connection, as: actor) { return firstIdentity(actor, options) }
         }
         try connection.execute("PRAGMA synchronous = FULL")
         try connection.execute("BEGIN IMMEDIATE")

@@ -110,6 +110,7 @@ public final class Store {
         do throws(StoreError) {
             if case .file = location { fileLock = try FileLock(connection) }
             connection.makesGuards = options.guardsTables
+            let begun = try Self.attachPages(connection, options)
             let reservation = options.reservesVersions ? try Self.openReservation(location) : nil
             let mended = try LogDamage.mend(location, reservation)
             defer { mended?.1.close() }
@@ -124,10 +125,10 @@ public final class Store {
             try context.install()
             try QueryFunctions.install(on: connection)
             // Connects the savepoint table. Were it connected by the first transaction, one that is interrupted just then would fail
-            // with an error of the table's constructor in place of the interruption.
-            _ = try connection.prepareUncached(SavepointModule.enlist)
+            // with an error of the table's constructor in place of the interruption. Nobody interrupts a simulated node.
+            if options.pages == nil { _ = try connection.prepareUncached(SavepointModule.enlist) }
             context.watchLog()
-            let identity = try Self.openIdentity(connection, options, reservation)
+            let identity = if let begun { begun } else { try Self.openIdentity(connection, options, reservation) }
             sites = identity.sites
             ownSite = identity.site
             actor = sites.actors[ownSite]
@@ -167,6 +168,7 @@ public final class Store {
         tally?.follow(catalog)
         showNextVersion()
         if !options.tombstoneRules.isEmpty { maintenance.openedAt = options.wallClock() }
+        if isEmpty { savedMembers = [] }
         guard !isEmpty || logsWrites else {
             upkeepState = .nothing
             return
@@ -224,6 +226,8 @@ public final class Store {
     /// The persisted members, in ascending order of actor.
     public func members() throws(StoreError) -> [MemberRecord] {
         try checkUsable()
+        // Nobody else can have written them.
+        if !isShared, let savedMembers { return savedMembers }
         return try Bookkeeping.readMembers(connection)
     }
 
@@ -240,6 +244,7 @@ public final class Store {
     /// Lets others at a database in memory that was this connection's alone.
     private func shareMemory() throws(StoreError) {
         guard !isShared else { return }
+        try options.pages?.handOver(connection)
         try connection.execute("PRAGMA locking_mode = NORMAL")
         // The lock goes with the end of the next look at the file.
         _ = try connection.integer("SELECT count(*) FROM __patina_meta")
@@ -336,7 +341,7 @@ public final class Store {
     /// Begins a transaction that holds the write lock from the start.
     func beginWriting() throws(StoreError) {
         try refreshStaleMemory()
-        try connection.statement(.begin).run()
+        try connection.beginWriting()
         tally?.clear()
         files.willWrite(connection, numbers.reservation)
         try noticeOtherWriters()

@@ -90,6 +90,8 @@ public struct StoreOptions: Sendable {
     public var guardsTables = true
     /// The database was begun as a copy of this template, so that its tables need not be examined again. For databases in memory only.
     public var template: StoreTemplate?
+    /// Those of the database's `MemoryAnchor`, if it has them. `template` is the one that they were begun as.
+    package var pages: SharedPages?
 
     /// Others may open a database in memory at any time. False: not before `Store.makeReader`; until then its transactions take no locks
     /// and do not count in its first page.
@@ -99,7 +101,7 @@ public struct StoreOptions: Sendable {
     package var reversesTies = false
     /// For the tests that must see what happens without it: no reservation of version numbers is kept.
     var reservesVersions = true
-    /// The pages of a transaction reach the log of a database file in one system call.
+    /// The pages of a transaction reach the log of a database file in one system call, and it takes one lock.
     var joinsLogWrites = true
 
     public init() {}

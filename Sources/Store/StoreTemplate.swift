@@ -9,6 +9,9 @@ import PatinaProtocol
 public final class StoreTemplate: Sendable {
     /// The pages.
     let image: [UInt8]
+    /// Those that `SharedPages` begin with: opened once, by an actor whose name is to be put in at these offsets. They lack the view
+    /// `__patina_unapplied`, which is a fifth of what SQLite has to parse for each copy.
+    let opened: (bytes: [UInt8], actorPlaces: [Int])
     /// In ascending order of name.
     let tables: [TableDescription]
     let keyings: [Int64: Keying]
@@ -20,6 +23,8 @@ public final class StoreTemplate: Sendable {
 
     /// Stands for the actor that each copy gets.
     private static let nobody = ActorID(high: 0, low: 0)
+    /// The same where its bytes are to be found. They are no UTF-8, so that no schema has them.
+    private static let somebody = ActorID(high: 0xFF70_6174_696E_61FE, low: 0xFD73_6974_6530_31FC)
 
     /// Throws `StoreError.schema` for what `Store.applySchema` refuses.
     public init(_ schema: [SchemaFile]) throws(StoreError) {
@@ -37,16 +42,37 @@ public final class StoreTemplate: Sendable {
         tables = store.catalog.tables.map(\.description)
         keyings = store.catalog.keyings
         schemaVersion = store.catalog.schemaVersion
+        image = try Self.pages(of: store.connection)
+        _ = try Self.begin(store.connection, as: Self.somebody)
+        try store.connection.execute("DROP VIEW __patina_unapplied")
+        try store.connection.execute("PRAGMA schema_version = \(schemaVersion)")
+        let bytes = try Self.pages(of: store.connection)
+        opened = (bytes, Self.places(of: Self.somebody.bytes, in: bytes))
+    }
+
+    private static func pages(of connection: Connection) throws(StoreError) -> [UInt8] {
         var size: Int64 = 0
-        guard let bytes = sqlite3_serialize(store.connection.handle, "main", &size, 0) else {
+        guard let bytes = sqlite3_serialize(connection.handle, "main", &size, 0) else {
             throw .sqlite(code: SQLITE_NOMEM, message: "the template's pages cannot be copied", sql: nil)
         }
-        image = Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
-        sqlite3_free(bytes)
+        defer { sqlite3_free(bytes) }
+        return Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
+    }
+
+    private static func places(of part: [UInt8], in bytes: [UInt8]) -> [Int] {
+        bytes.withUnsafeBytes { all in
+            guard let base = all.baseAddress else { return [] }
+            var (places, start): ([Int], Int) = ([], 0)
+            while let found = memmem(base + start, all.count - start, part, part.count) {
+                places.append(UnsafeRawPointer(found) - base)
+                start = UnsafeRawPointer(found) - base + part.count
+            }
+            return places
+        }
     }
 
     /// Makes an untouched copy the database of an actor, opened for the first time. False when it was opened before.
-    func begin(_ connection: Connection, as actor: ActorID) throws(StoreError) -> Bool {
+    static func begin(_ connection: Connection, as actor: ActorID) throws(StoreError) -> Bool {
         try connection.statement(.begin).run()
         do throws(StoreError) {
             let isUntouched = try Bookkeeping.readMeta(connection, "generation") == 0
@@ -69,10 +95,26 @@ public final class StoreTemplate: Sendable {
 public final class MemoryAnchor {
     /// The file below the connections. Nil once it is closed.
     private var file: UnsafeMutablePointer<sqlite3_file>?
+    /// For `StoreOptions.pages`; nil where SQLite has the content from the start.
+    package private(set) var pages: SharedPages?
+
+    /// SQLite reads so much of a database as soon as it is opened, to learn the size of its pages.
+    private static let headerBytes = 100
 
     /// Holds the database of that name, which may be empty yet.
     /// - Parameter template: what a database that is empty begins with.
-    public init(name: String, template: StoreTemplate? = nil) throws(StoreError) {
+    public convenience init(name: String, template: StoreTemplate? = nil) throws(StoreError) {
+        try self.init(name: name, content: template?.image[...])
+    }
+
+    /// Holds a new database that shares its pages with the template. Each store that opens it has to be given `pages`, and nobody else can
+    /// open it before `Store.makeReader`.
+    package convenience init(name: String, sharing template: StoreTemplate) throws(StoreError) {
+        try self.init(name: name, content: template.opened.bytes.prefix(Self.headerBytes))
+        pages = SharedPages(template)
+    }
+
+    private init(name: String, content: ArraySlice<UInt8>?) throws(StoreError) {
         SQLiteLibrary.prepare()
         guard let memory = sqlite3_vfs_find("memdb"), let open = memory.pointee.xOpen else {
             throw .sqlite(code: SQLITE_ERROR, message: "this SQLite is built without databases in memory", sql: nil)
@@ -86,11 +128,11 @@ public final class MemoryAnchor {
             throw .sqlite(code: code, message: "the memory of database \(name) cannot be had", sql: nil)
         }
         self.file = file
-        guard let template else { return }
+        guard let content else { return }
         var size: Int64 = 0
         var filled = file.pointee.pMethods.pointee.xFileSize(file, &size)
         if filled == SQLITE_OK, size == 0 {
-            filled = template.image.withUnsafeBytes { file.pointee.pMethods.pointee.xWrite(file, $0.baseAddress, Int32($0.count), 0) }
+            filled = content.withUnsafeBytes { file.pointee.pMethods.pointee.xWrite(file, $0.baseAddress, Int32($0.count), 0) }
         }
         guard filled == SQLITE_OK else {
             close()
@@ -104,6 +146,7 @@ public final class MemoryAnchor {
     public func close() {
         guard let file else { return }
         self.file = nil
+        pages = nil
         _ = file.pointee.pMethods.pointee.xClose(file)
         UnsafeMutableRawPointer(file).deallocate()
     }

@@ -119,6 +119,48 @@ struct StoreTemplateTests {
         try store.expectSound()
     }
 
+    @Test("template: databases that share its pages take memory for what they write, and are as other copies are")
+    func sharedPages() throws {
+        let template = try template()
+        let anchors = try (1...2).map { try MemoryAnchor(name: "template-pages-\($0)", sharing: template) }
+        defer { for anchor in anchors { anchor.close() } }
+        func open(_ number: Int) throws -> Store {
+            var alone = options(UInt64(number), template)
+            alone.sharesMemory = false
+            alone.pages = anchors[number - 1].pages
+            return try Store(.memory(name: "template-pages-\(number)"), options: alone)
+        }
+        let anchor = try MemoryAnchor(name: "template-pages-whole", template: template)
+        defer { anchor.close() }
+        let whole = try Store(.memory(name: "template-pages-whole"), options: options(1, template))
+        let (first, idle) = (try open(1), try open(2))
+        // Those that have the actor: its table and its index.
+        #expect(anchors.map { $0.pages?.ownPages } == [2, 2])
+        let many = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300) INSERT INTO t (id, w) SELECT i, zeroblob(i) FROM n"
+        for statement in [many, "DELETE FROM t WHERE id % 3 = 0"] { #expect(try first.run(statement) == whole.run(statement)) }
+        #expect(throws: StoreError.self) { try first.run("DELETE FROM t", "INSERT INTO u VALUES (NULL, NULL, NULL)") }
+        let members = [MemberRecord(actor: ActorID(high: 1 << 60, low: 258), address: Address(ipv4: 0x0A00_0001, port: 7), generation: 3)]
+        #expect(try first.members() == [])
+        #expect(first.perform(.saveMembers(members)) == .savedMembers)
+        first.close()
+        #expect(try idle.text("SELECT count(*) FROM t") == ["0"])
+        #expect(anchors[1].pages?.ownPages == 2)
+        try idle.expectSound()
+        for generation: UInt64 in 2...3 {
+            let again = try open(1)
+            defer { again.close() }
+            #expect(again.actor == whole.actor && again.generation == generation)
+            #expect(try again.contentFingerprint() == whole.contentFingerprint())
+            #expect(try again.members() == members)
+            try again.expectSound()
+            // From here on SQLite has the content.
+            let reader = try again.makeReader()
+            defer { reader.close() }
+            #expect(try reader.prepare(Statement("SELECT count(*) FROM t")).next() == [.integer(200)])
+            #expect(anchors[0].pages?.ownPages == 0)
+        }
+    }
+
     @Test("template: a schema that a store refuses is refused")
     func refusesSchema() {
         #expect(throws: StoreError.self) { try StoreTemplate([SchemaFile(path: "schema.sql", text: "CREATE TABLE t (id)")]) }

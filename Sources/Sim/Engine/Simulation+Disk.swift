@@ -11,7 +11,12 @@ extension Simulation {
     /// Where the store of a machine lives. The disk is made with the first process.
     func storeLocation(of host: Host) throws(StoreError) -> StoreLocation {
         guard scenario.hasDisks else {
-            if host.anchor == nil { host.anchor = try MemoryAnchor(name: host.storeName, template: try storeTemplate()) }
+            if host.anchor == nil {
+                let (name, template) = (host.storeName, try storeTemplate())
+                // How large a database is counts where copies are given.
+                let isAlone = !sharesMemory(of: host) && !host.settings.machine.copies
+                host.anchor = try isAlone ? MemoryAnchor(name: name, sharing: template) : MemoryAnchor(name: name, template: template)
+            }
             return .memory(name: host.storeName)
         }
         if let disk = host.disk { return disk.location(Host.databasePath) }
@@ -20,6 +25,9 @@ extension Simulation {
         host.disk = disk
         return disk.location(Host.databasePath)
     }
+
+    /// Others than its store open the machine's database in memory.
+    func sharesMemory(of host: Host) -> Bool { mutant == .foreignHand || !host.clients.isEmpty || ownSQL != nil }
 
     /// The empty database that those in memory begin as.
     func storeTemplate() throws(StoreError) -> StoreTemplate {

@@ -37,12 +37,14 @@ extension Simulation {
         options.home = scenario.hasDisks ? Int64(host.index) : nil
         options.feed = commitFeed(of: host)
         do throws(StoreError) {
+            let location = try storeLocation(of: host)
             if !scenario.hasDisks {
                 options.guardsTables = false
-                options.sharesMemory = mutant == .foreignHand || options.feed != nil || ownSQL != nil
+                options.sharesMemory = sharesMemory(of: host)
                 options.template = try storeTemplate()
+                options.pages = host.anchor?.pages
             }
-            let store = try Store(try storeLocation(of: host), options: options)
+            let store = try Store(location, options: options)
             try applySchema(to: store, of: host)
             try preload(store, of: host)
             let members = try store.members()

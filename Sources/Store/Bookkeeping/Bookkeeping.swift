@@ -323,10 +323,19 @@ enum Bookkeeping {
         for member in members {
             while let first = former.first, first.actor < member.actor { try deleteMember(connection, former.removeFirst().actor) }
             if former.first?.actor == member.actor, former.removeFirst() == member { continue }
-            try insert.bind(1, blob: member.actor.bytes)
-            try insert.bind(2, text: member.address.description)
-            try insert.bind(3, member.generation)
-            try insert.run()
+            var address = member.address.description
+            // Both are bound anew before the statement runs again.
+            try withUnsafeBytes(of: (member.actor.high.bigEndian, member.actor.low.bigEndian)) { (actor) throws(StoreError) in
+                try insert.bindBorrowed(1, blob: actor)
+                try insert.bind(3, member.generation)
+                let result = address.withUTF8 { text in
+                    Result { () throws(StoreError) in
+                        try insert.bindBorrowed(2, text: UnsafeRawBufferPointer(text))
+                        try insert.run()
+                    }
+                }
+                try result.get()
+            }
         }
         for member in former { try deleteMember(connection, member.actor) }
     }

@@ -108,10 +108,12 @@ package enum AllowedSQL {
 
     /// Takes the modules away that clients may not use. To be called before the connection gets those of ours.
     static func dropModules(of connection: Connection) {
-        var kept = modules.map { strdup($0).map { UnsafePointer($0) } } + [nil]
-        defer { for name in kept { free(UnsafeMutablePointer(mutating: name)) } }
+        var kept = moduleNames
         kept.withUnsafeMutableBufferPointer { _ = sqlite3_drop_modules(connection.handle, $0.baseAddress) }
     }
+
+    /// `modules` as SQLite takes them. Made once, and only read.
+    nonisolated(unsafe) private static let moduleNames = modules.map { strdup($0).map { UnsafePointer($0) } } + [nil]
 
     /// Says of a table that SQLite does not find why it is not there. Other errors stay as they are.
     static func explained(_ error: StoreError) -> StoreError {

@@ -28,6 +28,8 @@ package final class Connection {
     /// The version that the open transaction becomes; nil for connections that run none of clients.
     var nextVersion: (() throws(StoreError) -> UInt64)?
     let interrupter: Interrupter
+    /// Nil where SQLite gets all the locks that it asks for.
+    private(set) var writerLocks: WriterLocks?
     private var isClosed = false
 
     /// The function that the guards of replicated tables call: only our connections define it, so that a plain `sqlite3` that
@@ -36,7 +38,8 @@ package final class Connection {
 
     /// - Parameters:
     ///   - definesGuard: for a connection that has to evaluate the guard indexes of earlier builds without writing, as a check does.
-    ///   - joinsLogWrites: a transaction's pages reach a database file's log in one system call; for the connection that writes.
+    ///   - joinsLogWrites: a transaction's pages reach a database file's log in one system call, and it takes one lock; for the
+    ///     connection that writes.
     ///   - watchesClock: for a connection that must know whether a result depends on the time.
     init(
         _ location: StoreLocation, readOnly: Bool, userStatementLimit: Int, definesGuard: Bool = false, joinsLogWrites: Bool = false,
@@ -80,6 +83,7 @@ package final class Connection {
         }
         handle = opened
         interrupter = Interrupter(opened)
+        if case .file = location, joinsLogWrites { writerLocks = databaseFile.flatMap { WriterLocks($0) } }
         // Debian's SQLite overwrites each page that becomes free with zeros, in the log and in the database, unless it is told not to.
         if !readOnly { try execute("PRAGMA secure_delete = FAST") }
         if !readOnly || definesGuard {
@@ -109,6 +113,7 @@ package final class Connection {
         isClosed = true
         interrupter.invalidate()
         dropStatements()
+        writerLocks = nil
         sqlite3_close_v2(handle)
     }
 

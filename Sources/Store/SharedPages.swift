@@ -1,0 +1,139 @@
+import CSQLite
+import PatinaProtocol
+
+/// The content of a database in memory that was begun as a template and that one store at a time has for itself. It takes memory for the
+/// pages that were written, and no more: SQLite would copy all of the template, and keep room for twice of what there is.
+///
+/// Unchecked: it belongs to the thread of that store.
+package final class SharedPages: @unchecked Sendable {
+    private let template: StoreTemplate
+    /// Nil: as the template has it.
+    @exclusivity(unchecked) private var pages: [UnsafeMutableRawPointer?]
+    /// Of the database, and those of them that may still be the template's.
+    @exclusivity(unchecked) private var bytes: Int
+    @exclusivity(unchecked) private var templateBytes: Int
+    private var hasActor = false
+    /// SQLite has the content now.
+    private var isHandedOver = false
+
+    private static let pageBytes = 1_024
+    /// SQLite's bound of a database in memory.
+    private static let byteLimit = 1 << 30
+    /// SQLITE_IOERR_SHORT_READ, a macro that Swift does not see.
+    private static let shortRead = SQLITE_IOERR | 2 << 8
+
+    init(_ template: StoreTemplate) {
+        self.template = template
+        (bytes, templateBytes) = (template.opened.bytes.count, template.opened.bytes.count)
+        pages = Array(repeating: nil, count: Self.pages(for: bytes))
+    }
+
+    deinit { truncate(to: 0) }
+
+    /// Pages that take memory.
+    var ownPages: Int { pages.count { $0 != nil } }
+
+    /// Makes these the pages of a connection to a database in memory that has not read yet.
+    ///
+    /// - Returns: true the first time: then it is the database of `actor`, opened once.
+    func attach(to connection: Connection, as actor: ActorID) -> Bool {
+        guard !isHandedOver, let file = connection.databaseFile else { return false }
+        FileFront(before: file, self) { methods in
+            methods.xClose = { FileFront<SharedPages>.close($0) }
+            methods.xRead = { file, target, count, offset in
+                FileFront<SharedPages>(of: file).state.read(
+                    UnsafeMutableRawBufferPointer(start: target, count: Int(count)), at: Int(offset))
+            }
+            methods.xWrite = { file, source, count, offset in
+                FileFront<SharedPages>(of: file).state.write(UnsafeRawBufferPointer(start: source, count: Int(count)), at: Int(offset))
+            }
+            methods.xTruncate = { file, size in
+                FileFront<SharedPages>(of: file).state.truncate(to: Int(size))
+                return SQLITE_OK
+            }
+            methods.xFileSize = { file, size in
+                size?.pointee = Int64(FileFront<SharedPages>(of: file).state.bytes)
+                return SQLITE_OK
+            }
+        }
+        guard !hasActor else { return false }
+        hasActor = true
+        actor.bytes.withUnsafeBytes { name in
+            for place in template.opened.actorPlaces { _ = write(name, at: place) }
+        }
+        return true
+    }
+
+    /// Leaves the content to SQLite, where other connections find it. Between transactions of the connection that it is attached to.
+    func handOver(_ connection: Connection) throws(StoreError) {
+        guard !isHandedOver, let file = connection.databaseFile else { return }
+        let front = FileFront<SharedPages>(of: file)
+        var all = [UInt8](repeating: 0, count: bytes)
+        let code = all.withUnsafeMutableBytes { all in
+            _ = read(all, at: 0)
+            return front.below.pointee.xWrite(file, all.baseAddress, Int32(all.count), 0)
+        }
+        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "\(connection.name): no memory to share it in", sql: nil) }
+        front.remove(from: file)
+        isHandedOver = true
+        truncate(to: 0)
+    }
+
+    // MARK: What SQLite calls
+
+    private static func pages(for bytes: Int) -> Int { (bytes + pageBytes - 1) / pageBytes }
+
+    /// What lies behind the end is zeros, as SQLite wants it.
+    private func read(_ target: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+        guard let base = target.baseAddress else { return SQLITE_OK }
+        var done = 0
+        while done < target.count {
+            let (number, start) = (offset + done).quotientAndRemainder(dividingBy: Self.pageBytes)
+            let count = min(target.count - done, Self.pageBytes - start)
+            if number < pages.count, let page = pages[number] {
+                (base + done).copyMemory(from: page + start, byteCount: count)
+            } else {
+                readTemplate(base + done, count: count, at: offset + done)
+            }
+            done += count
+        }
+        return offset + target.count > bytes ? Self.shortRead : SQLITE_OK
+    }
+
+    /// Within one page.
+    private func readTemplate(_ target: UnsafeMutableRawPointer, count: Int, at offset: Int) {
+        guard offset < templateBytes else {
+            target.initializeMemory(as: UInt8.self, repeating: 0, count: count)
+            return
+        }
+        template.opened.bytes.withUnsafeBytes {
+            UnsafeMutableRawBufferPointer(start: target, count: count).copyMemory(from: .init(rebasing: $0[offset..<offset + count]))
+        }
+    }
+
+    private func write(_ source: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+        guard let base = source.baseAddress else { return SQLITE_OK }
+        guard offset + source.count <= Self.byteLimit else { return SQLITE_FULL }
+        bytes = max(bytes, offset + source.count)
+        while pages.count < Self.pages(for: bytes) { pages.append(nil) }
+        var done = 0
+        while done < source.count {
+            let (number, start) = (offset + done).quotientAndRemainder(dividingBy: Self.pageBytes)
+            let count = min(source.count - done, Self.pageBytes - start)
+            let page = pages[number] ?? .allocate(byteCount: Self.pageBytes, alignment: 8)
+            if pages[number] == nil {
+                if count < Self.pageBytes { readTemplate(page, count: Self.pageBytes, at: number * Self.pageBytes) }
+                pages[number] = page
+            }
+            (page + start).copyMemory(from: base + done, byteCount: count)
+            done += count
+        }
+        return SQLITE_OK
+    }
+
+    /// SQLite cuts whole pages off.
+    private func truncate(to size: Int) {
+        (bytes, templateBytes) = (min(bytes, size), min(templateBytes, size))
+        while pages.count > Self.pages(for: bytes) { pages.removeLast()?.deallocate() }
+    }
+}

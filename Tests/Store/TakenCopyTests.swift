@@ -84,6 +84,39 @@ extension Store {
         try expectSame(third, giver)
     }
 
+    @Test("copy: rows that are inserted many at once get their own clocks, however they are keyed (1,024 and 31 more)", arguments: [0, 31])
+    func manyRows(more: Int) throws {
+        let harness = StoreHarness("copy-many-\(more)")
+        let (giver, taker) = (try harness.store(1, schema: Self.schema), try harness.store(2, schema: Self.schema))
+        let numbers = Self.numbers(1_024 + more)
+        try giver.run(
+            "\(numbers) INSERT INTO a SELECT (i - 500) << (i % 2 * 50), 20 + i, 'text number ' || i FROM s",
+            "\(numbers) INSERT INTO b SELECT 'k' || i, i / 4.0, zeroblob(i % 9) FROM s",
+            "\(numbers) INSERT INTO c (x, y, v) SELECT i + 0.5, 'y' || i, nullif(i % 3, 0) FROM s")
+        #expect(taker.refusal(of: try giver.makeCopy()) == nil)
+        try expectSame(taker, giver)
+    }
+
+    @Test("copy: one that outgrows the cache is whole after a crash, and nothing is left of one that was refused before it")
+    func spilled() throws {
+        let folder = try DatabaseFolder()
+        let (giver, taker) = (try folder.open("giver"), try folder.makeStore())
+        _ = try giver.applySchema([SchemaFile(path: "s", text: "CREATE TABLE t (id INTEGER PRIMARY KEY, v)")])
+        try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
+        try taker.connection.execute("PRAGMA cache_size = -64")
+        let copy = try giver.makeCopy()
+        #expect(taker.refusal(of: copy.dropLast())?.hasPrefix("the copy is damaged") == true)
+        try taker.run("INSERT INTO t VALUES (0, 'mine')")
+        #expect(try taker.text("SELECT count(*) FROM t") == ["1"])
+        #expect(taker.refusal(of: copy) == nil)
+        let left = try folder.killed()
+        try withExtendedLifetime(left) {
+            let again = try left.open()
+            #expect(try again.text("SELECT count(*), sum(length(v)) FROM t") == ["901|899104"])
+            try again.expectSound()
+        }
+    }
+
     @Test("copy: what only the taker has stays: its writes, versions of others, parts of versions, and what is local")
     func farBehind() throws {
         let harness = StoreHarness("copy-behind")

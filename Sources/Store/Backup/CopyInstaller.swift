@@ -1,4 +1,3 @@
-import CSQLite
 import PatinaProtocol
 
 /// Writes the records of a copy into emptied tables, within the open transaction, with the numbers that sites, tables and columns have
@@ -8,9 +7,31 @@ struct CopyInstaller {
         let table: Table
         /// For each of the giver's numbers of columns the one here; -1 for one that it has dropped.
         let recordNumbers: [Int]
-        /// Rowid, where it is not the key; key; values in the giver's order.
-        let insert: String
+        /// Of a row: rowid, where it is not the key; key; values in the giver's order.
+        let names: [String]
+
+        /// The first failure ends the whole transaction. With ABORT, SQLite would keep a journal to take back the rows before it.
+        func insert(rows: Int) -> String {
+            let row = "(\(names.map { _ in "?" }.joined(separator: ", ")))"
+            return "INSERT OR FAIL INTO \(quoted(table.name)) (\(names.map(quoted).joined(separator: ", "))) "
+                + "VALUES \(repeatElement(row, count: rows).joined(separator: ", "))"
+        }
     }
+
+    /// The statements of the table whose rows come at present.
+    private struct Inserts {
+        let table: Table
+        let one: PreparedStatement
+        let many: PreparedStatement
+        /// Rows that `many` takes.
+        let rows: Int
+    }
+
+    /// Rows in one statement at most, and their parameters: starting it and finding the end of the table costs more than a row does.
+    private static let rowsTogether = 32
+    private static let parametersTogether = 512
+    /// The first block of a table that is worth compiling such a statement.
+    private static let manyRowsBytes = 16 << 10
 
     private let store: Store
     private let head: CopyHead
@@ -20,6 +41,7 @@ struct CopyInstaller {
     private var sites: [Int] = []
     private var targets: [Target] = []
     private var tablesByID: [Int64: Table] = [:]
+    private var inserts: Inserts?
     private var record: [UInt8] = []
     private var newest: UInt64 = 0
     private var hasHashedKeys = false
@@ -45,10 +67,7 @@ struct CopyInstaller {
             }
             let all =
                 (table.keying == .rowid ? [table.rowidName] : []) + table.keyColumns.map(\.name) + columns.map { table.columns[$0].name }
-            let insert =
-                "INSERT OR ABORT INTO \(quoted(table.name)) (\(all.map(quoted).joined(separator: ", "))) "
-                + "VALUES (\(all.map { _ in "?" }.joined(separator: ", ")))"
-            targets.append(Target(table: table, recordNumbers: numbers, insert: insert))
+            targets.append(Target(table: table, recordNumbers: numbers, names: all))
         }
         let named = Set(targets.map(\.table.id))
         guard named.count == targets.count, store.catalog.tables.allSatisfy({ named.contains($0.id) || $0.name == PauseSwitches.table })
@@ -229,39 +248,66 @@ struct CopyInstaller {
 
     // MARK: Rows
 
+    private mutating func statements(of target: Target, blockBytes: Int) throws(StoreError) -> Inserts {
+        if let inserts, inserts.table === target.table { return inserts }
+        let rows = blockBytes < Self.manyRowsBytes ? 1 : max(1, min(Self.rowsTogether, Self.parametersTogether / target.names.count))
+        let one = try store.connection.prepareForMerge(target.insert(rows: 1))
+        let many = rows == 1 ? one : try store.connection.prepareForMerge(target.insert(rows: rows))
+        let new = Inserts(table: target.table, one: one, many: many, rows: rows)
+        inserts = new
+        return new
+    }
+
     private mutating func writeRows(_ block: [UInt8], from first: Int, _ target: Target) throws(StoreError) {
-        let (table, connection) = (target.table, store.connection)
-        let insert = try connection.prepareForMerge(target.insert)
-        let end = Int32(insert.parameterCount) + 1
+        let (table, width) = (target.table, Int32(target.names.count))
+        let inserts = try statements(of: target, blockBytes: block.count)
         let cells = UnsafeMutableBufferPointer<CellClock>.allocate(capacity: target.recordNumbers.count)
         defer { cells.deallocate() }
         var clocks = ClockBatch(store.clocks)
         try Self.forEachRecord(of: block, from: first) { reader in
-            var next: Int32 = 1
-            if table.keying == .rowid {
-                try insert.bind(1, try reader.readVarint())
-                next = 2
+            var again = reader
+            for index in 0..<Int32(inserts.rows) {
+                guard !reader.isAtEnd else {
+                    // Too few are left. Their clocks are on their way already.
+                    while !again.isAtEnd {
+                        _ = try Self.bind(rowAt: &again, of: table, to: inserts.one, 1..<width + 1)
+                        try inserts.one.run()
+                    }
+                    return
+                }
+                let row = try Self.bind(rowAt: &reader, of: table, to: inserts.many, index * width + 1..<(index + 1) * width + 1)
+                try translate(clock: row.clock, of: row.key, target, cells)
+                try record.withUnsafeBytes { try clocks.put(table, rowid: row.rowid, key: row.key, record: $0, isNew: true) }
             }
-            let key = try reader.readBytes()
-            next = try Self.bind(key, of: table, to: insert, from: next)
-            try translate(clock: try reader.readBytes(), of: key, target, cells)
-            for index in next..<end { try Self.bind(valueAt: &reader, to: insert, index) }
-            try insert.run()
-            let rowid = table.keying == .packedKey ? 0 : sqlite3_last_insert_rowid(connection.handle)
-            try record.withUnsafeBytes { try clocks.put(table, rowid: rowid, key: key, record: $0, isNew: true) }
+            try inserts.many.run()
         }
         try clocks.finish()
     }
 
-    /// Returns the number of the next parameter.
-    private static func bind(_ key: UnsafeRawBufferPointer, of table: Table, to insert: PreparedStatement, from first: Int32) throws
-        -> Int32
-    {
-        if table.isPlainKey(key) { return try insert.bindBorrowed(first, plainKey: key) }
-        let values = try PackedKey.decode(Array(key))
-        if let misfit = KeyFit.misfit(values, in: table) { throw MalformedInput("table \(table.name): \(misfit)") }
-        for (offset, value) in values.enumerated() { try insert.bind(first + Int32(offset), value) }
-        return first + Int32(values.count)
+    /// The rowid is 0 where clocks are found by key.
+    private static func bind(
+        rowAt reader: inout RecordReader, of table: Table, to insert: PreparedStatement, _ parameters: Range<Int32>
+    ) throws -> (rowid: Int64, key: UnsafeRawBufferPointer, clock: UnsafeRawBufferPointer) {
+        var (next, rowid) = (parameters.lowerBound, Int64(0))
+        if table.keying == .rowid {
+            rowid = Int64(bitPattern: try reader.readVarint())
+            try insert.bind(next, rowid)
+            next += 1
+        }
+        let (key, clock) = (try reader.readBytes(), try reader.readBytes())
+        if table.isPlainKey(key) {
+            next = try insert.bindBorrowed(next, plainKey: key)
+            // Behind the number of columns and the type.
+            if table.keying == .rowidAlias { for index in 2..<key.count { rowid = rowid << 8 | Int64(key[index]) } }
+        } else {
+            let values = try PackedKey.decode(Array(key))
+            if let misfit = KeyFit.misfit(values, in: table) { throw MalformedInput("table \(table.name): \(misfit)") }
+            for (offset, value) in values.enumerated() { try insert.bind(next + Int32(offset), value) }
+            next += Int32(values.count)
+            if table.keying == .rowidAlias, case .integer(let number) = values[0] { rowid = number }
+        }
+        for index in next..<parameters.upperBound { try bind(valueAt: &reader, to: insert, index) }
+        return (rowid, key, clock)
     }
 
     private static func bind(valueAt reader: inout RecordReader, to insert: PreparedStatement, _ index: Int32) throws {

@@ -15,8 +15,8 @@ final class CopyMaker {
     private let spool: CopySpool
     private var parts: ArraySlice<Part>
     private var statement: PreparedStatement?
-    private var block: [UInt8] = []
-    private var key: [UInt8] = []
+    @exclusivity(unchecked) private var block: [UInt8] = []
+    @exclusivity(unchecked) private var key: [UInt8] = []
 
     /// - Parameter clocks: of a snapshot that stays open until the last step.
     init(_ clocks: ClockTables, into spool: CopySpool) throws(StoreError) {
@@ -91,7 +91,15 @@ final class CopyMaker {
             append(key)
             guard try appendClock(row, of: table, rowid: rowid, key) else { throw .noCopy("a row of table \(table.name) has no clock") }
         }
-        for column in values..<row.columnCount { row.appendValue(column, to: &block) }
+        for column in values..<row.columnCount {
+            switch row.cell(column) {
+            case .null: ValueCodec.appendNull(to: &block)
+            case .integer(let number): ValueCodec.append(integer: number, to: &block)
+            case .real(let number): ValueCodec.append(real: number, to: &block)
+            case .text(let bytes): ValueCodec.append(.text, bytes, to: &block)
+            case .blob(let bytes): ValueCodec.append(.blob, bytes, to: &block)
+            }
+        }
     }
 
     /// False when the row has none.

@@ -83,7 +83,7 @@ extension Store {
             let given = try installer.versionsToTake()
             let kept = try readVersions(notAmong: given)
             try forgetRows(for: given)
-            try installer.run()
+            try connection.spillingTogether { () throws(StoreError) in try installer.run() }
             try reloadLedger()
             try merge(kept: kept.chunks, kept.empties)
             guard ledger.covers(before) else { throw .noCopy("versions that the copy lacks could not be kept") }

@@ -217,6 +217,25 @@ extension Connection {
         return LogIndex(self).map { log.cut(at: frame, committed: $0.frames) } ?? false
     }
 
+    /// Runs a part of the open transaction whose pages outgrow the cache, and writes them in large pieces as those of a commit are: the
+    /// system takes a third of the time for those. Nothing is held back afterwards.
+    ///
+    /// `body` must throw at the first error of SQLite, and the transaction must be taken back then: pages may be lost.
+    func spillingTogether(_ body: () throws(StoreError) -> Void) throws(StoreError) {
+        guard let log = logWriter else { return try body() }
+        log.isCommitting = true
+        defer {
+            log.isCommitting = false
+            log.forget()
+        }
+        try body()
+        let code = log.flush()
+        guard code != SQLITE_OK else { return }
+        // The connection has no words for it: no statement has failed.
+        let told = error(code, sql: nil).isOutOfSpace ? SQLITE_FULL : code
+        throw .sqlite(code: told, message: String(cString: sqlite3_errstr(told)), sql: nil)
+    }
+
     /// True when this connection has begun the log anew since it was asked last, be it in a transaction that was taken back.
     func takeLogBeginning() -> Bool {
         guard let log = logWriter, log.hasBegun else { return false }

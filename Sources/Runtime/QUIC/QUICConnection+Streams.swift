@@ -73,7 +73,7 @@ extension QUICConnection {
     }
 
     private func sessionReceived(_ session: SessionID, _ bytes: Slice<UnsafeBufferPointer<UInt8>>, isLast: Bool) {
-        if !bytes.isEmpty { endpoint.note(.sessionReceived(session, bytes: Array(bytes))) }
+        if !bytes.isEmpty { endpoint.note(UnsafeBufferPointer(rebasing: bytes), of: session) }
         if isLast { endpoint.note(.sessionFinished(session)) }
     }
 

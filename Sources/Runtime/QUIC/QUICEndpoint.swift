@@ -49,6 +49,9 @@ public final class QUICEndpoint: @unchecked Sendable {
     private var mutedSessions: Set<SessionID> = []
     /// Kept until the library and the owner have both returned.
     private var events = Queue<Event>()
+    /// The last of them, while further packets may add to it.
+    private var gathered: [UInt8] = []
+    private var gatheredSession: SessionID?
     private var dirty: [QUICConnection] = []
     private var isWorking = false
     private var isWorkScheduled = false
@@ -143,8 +146,29 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     /// Notes what the listener is to be told.
     func note(_ event: Event) {
+        endGathering()
         events.append(event)
         scheduleWork()
+    }
+
+    /// Bytes of a session that are told at once, at most. Nothing waits for more than has arrived.
+    private static let gatheredBytes = 64 << 10
+
+    /// Notes bytes of a session. Those of packets that follow each other make one event: an event costs more than a packet does.
+    func note(_ bytes: UnsafeBufferPointer<UInt8>, of session: SessionID) {
+        if gatheredSession == session, gathered.count + bytes.count <= Self.gatheredBytes {
+            gathered.reserveCapacity(Self.gatheredBytes)
+            return gathered.append(contentsOf: bytes)
+        }
+        endGathering()
+        (gathered, gatheredSession) = (Array(bytes), session)
+        scheduleWork()
+    }
+
+    private func endGathering() {
+        guard let session = gatheredSession else { return }
+        events.append(.sessionReceived(session, bytes: gathered))
+        (gathered, gatheredSession) = ([], nil)
     }
 
     /// Notes that a connection may have something to write.
@@ -182,6 +206,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     }
 
     private func tellListener() {
+        endGathering()
         while let event = events.popFirst() {
             switch event {
             case .sessionOpened(let session, _), .sessionReceived(let session, _), .sessionFinished(let session), .sessionLost(let session):

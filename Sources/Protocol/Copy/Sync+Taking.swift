@@ -71,6 +71,9 @@ extension Sync {
     /// What a request may bring: not everything at once where a copy is to be thought of before.
     var requestBytes: Int { copies ? min(limits.syncRequestBytes, configuration.copyBytes) : limits.syncRequestBytes }
 
+    /// How long a round leaves things to broadcast. That brings nothing of what was there before a new node: its first one begins at once.
+    var settleTime: Duration { copies && isNewcomer && nextNumber == 0 ? .zero : configuration.settleTime }
+
     /// A session could ask for more versions. True when it does something else.
     mutating func turnToCopy(at index: Int, needs: SyncNeeds, now: Instant, context: NodeContext, into outputs: inout [Output]) -> Bool {
         if taker.excludesVersions {

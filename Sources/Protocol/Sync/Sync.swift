@@ -220,7 +220,7 @@ public struct Sync: ~Copyable {
 
     mutating func memberUp(_ peer: ActorID, now: Instant, into outputs: inout [Output]) {
         round.newcomer = peer
-        plan(at: max(now + configuration.settleTime, earliestRound), into: &outputs)
+        plan(at: max(now + settleTime, earliestRound), into: &outputs)
     }
 
     /// A peer has nothing that this node lacks.
@@ -282,7 +282,7 @@ public struct Sync: ~Copyable {
             peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
         }
         if let giver = taker.sought, isAvailable(giver), let member = members.member(giver) { return member }
-        let ripe = book.differences.filter { $0.since + configuration.settleTime <= now && isAvailable($0.actor) }
+        let ripe = book.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
         // Whoever was heard from lately is there: of the others most may be gone, when many are.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
         if lacking.isSearching(at: now), let next = lacking.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {

@@ -26,6 +26,14 @@ import Testing
         #expect(pair.tasks.last == .dropMade)
     }
 
+    @Test("copy: a node that has nothing asks the first member at once, one that has something waits", arguments: [true, false])
+    func firstSession(isEmpty: Bool) {
+        let pair = CopyPair()
+        let harness = isEmpty ? pair.taker : pair.giver
+        harness.handle(.memberUp(Sample.actor(1)))
+        #expect((harness.openSession(within: .zero) != nil) == isEmpty)
+    }
+
     @Test("copy: few bytes of versions, or a peer without the feature, and no word of it is said", arguments: [true, false])
     func silence(isSmall: Bool) {
         let pair = CopyPair(features: isSmall ? .copies : [])

@@ -19,6 +19,7 @@
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/types.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -50,6 +51,10 @@ static inline void patina_bound_memory_pools(int count, int large) {
     (void)large;
 #endif
 }
+
+// sched_getattr(2) and sched_setattr(2), for which glibc has no functions before 2.41. `words`: the six of `struct sched_attr`.
+static inline long patina_get_scheduling(pid_t thread, uint64_t *words) { return syscall(SYS_sched_getattr, thread, words, 48, 0); }
+static inline long patina_set_scheduling(pid_t thread, uint64_t *words) { return syscall(SYS_sched_setattr, thread, words, 0); }
 
 // Gives the system all whole pages that are free in the pools of malloc().
 static inline void patina_return_freed_memory(void) {

@@ -1,4 +1,5 @@
 import Glibc
+import PatinaIO
 import PatinaProtocol
 
 /// What the relay and the agents ask of the kernel's scheduler, so that they run when they are due although the machine has other work.
@@ -18,7 +19,7 @@ package enum Scheduling {
     static func becomeRelay() {
         // Otherwise the kernel may put off each wakeup by 50 µs, to save others.
         control(.timerSlack, 1)
-        ask(forSlice: relaySlice)
+        ThreadNumber.current.ask(forSlice: relaySlice)
     }
 
     /// Does nothing unless this process is an agent of a live run. For the main thread, before there are others: they inherit from it.
@@ -27,7 +28,7 @@ package enum Scheduling {
         unsetenv(agentVariable)
         let threads = __priority_which_t(PRIO_PROCESS.rawValue)
         setpriority(threads, 0, getpriority(threads, 0) + agentNiceness)
-        ask(forSlice: agentSlice)
+        ThreadNumber.current.ask(forSlice: agentSlice)
         // An agent that stands still when the run is killed must go on, to see its input end. The kernel does that in one session only.
         guard control(.signalWhenParentEnds, Int(SIGCONT)) else { return }
         // Most systems share the processors among sessions first (sched(7), "autogroup"). In one session, all agents and the relay would
@@ -43,28 +44,16 @@ package enum Scheduling {
     }
 
     #if arch(x86_64)
-        private static let numbers: (control: Int, set: Int, get: Int)? = (157, 314, 315)
+        private static let controlCall: Int? = 157
     #elseif arch(arm64)
-        private static let numbers: (control: Int, set: Int, get: Int)? = (167, 274, 275)
+        private static let controlCall: Int? = 167
     #else
-        private static let numbers: (control: Int, set: Int, get: Int)? = nil
+        private static let controlCall: Int? = nil
     #endif
 
     /// prctl(2).
     @discardableResult
-    private static func control(_ what: Control, _ value: Int) -> Bool { call(numbers?.control, what.rawValue, value, 0) }
-
-    /// sched_setattr(2), with all else as it is.
-    private static func ask(forSlice slice: Duration) {
-        // The words of `struct sched_attr`: size and policy, flags, niceness and priority, runtime, deadline, period.
-        var attributes = [UInt64](repeating: 0, count: 6)
-        attributes.withUnsafeMutableBufferPointer { words in
-            let address = Int(bitPattern: words.baseAddress)
-            guard call(numbers?.get, 0, address, words.count * 8), words[0] >> 32 == UInt64(SCHED_OTHER) else { return }
-            words[3] = UInt64(slice.nanoseconds)
-            _ = call(numbers?.set, 0, address, 0)
-        }
-    }
+    private static func control(_ what: Control, _ value: Int) -> Bool { call(controlCall, what.rawValue, value, 0) }
 
     /// syscall(2), whose variable arguments are passed as fixed ones are on both architectures. True when it succeeded.
     private static func call(_ number: Int?, _ first: Int, _ second: Int, _ third: Int) -> Bool {

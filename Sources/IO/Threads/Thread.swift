@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import PatinaProtocol
 
 /// Starts a detached thread of the operating system, for calls that block: they have no place on an event loop, nor on the
 /// cooperative pool of Swift's tasks.
@@ -50,4 +51,23 @@ public struct ThreadNumber: Hashable, Sendable {
 
     /// From now on the thread gets processor time only as far as others of this machine leave it. Cannot be taken back.
     public func giveWay() { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(bitPattern: number), 15) }
+
+    /// How long the thread runs before others have their turn. Nil where the system does not say, or schedules it in another way.
+    package var slice: Duration? { attributes.flatMap { $0[Self.sliceWord] > 0 ? .nanoseconds($0[Self.sliceWord]) : nil } }
+
+    /// Since Linux 6.12 a thread that wakes goes before those with a longer slice, and gets no larger a share for it. Needs no privilege;
+    /// earlier kernels ignore it.
+    package func ask(forSlice slice: Duration) {
+        guard var words = attributes else { return }
+        words[Self.sliceWord] = UInt64(slice.nanoseconds)
+        _ = patina_set_scheduling(number, &words)
+    }
+
+    private static let sliceWord = 3
+
+    /// The words of `struct sched_attr`: size and policy, flags, niceness and priority, runtime, deadline, period.
+    private var attributes: [UInt64]? {
+        var words = [UInt64](repeating: 0, count: 6)
+        return patina_get_scheduling(number, &words) == 0 && words[0] >> 32 == UInt64(SCHED_OTHER) ? words : nil
+    }
 }

@@ -120,7 +120,8 @@ final class NodeDriver: @unchecked Sendable {
         running = Running(
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
-            members: MemberWriter(start.writer, loop: loop, logger: logger), copies: CopyThread(start.readers.source))
+            members: MemberWriter(start.writer, loop: loop, logger: logger),
+            copies: CopyThread(start.readers.source, writer: start.writer.thread))
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),

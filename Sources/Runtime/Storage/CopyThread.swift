@@ -17,10 +17,15 @@ final class CopyThread: Sendable {
         var isStopped = false
     }
 
+    /// The writer's while this thread is there. Making and sending keep two processors busy, and a commit wakes several times: with the
+    /// usual slice it would wait for the end of theirs each time. A low priority of this thread does not help it, and can starve the copy.
+    private static let writerSlice = Duration.microseconds(200)
+
     private let readers: ReaderSource
+    private let writer: ThreadNumber
     private let state = Monitor(State())
 
-    init(_ readers: ReaderSource) { self.readers = readers }
+    init(_ readers: ReaderSource, writer: ThreadNumber) { (self.readers, self.writer) = (readers, writer) }
 
     /// - Parameter answer: called on the thread, unless it is stopped before.
     func perform(_ task: CopyTask, answer: @escaping @Sendable (CopyResult) -> Void) {
@@ -36,6 +41,9 @@ final class CopyThread: Sendable {
     func stop() { state.withLockSignalling { $0.isStopped = true } }
 
     private func run() {
+        let usual = ThreadNumber.current.slice
+        if let usual { writer.ask(forSlice: min(usual, Self.writerSlice)) }
+        defer { if let usual { writer.ask(forSlice: usual) } }
         let source = CopySource(readers)
         while let job = next(isIdle: source.isIdle) { job.answer(source.perform(job.task)) }
     }

@@ -1,79 +1,144 @@
 #!/usr/bin/env python3
-"""How long a new node takes to have a large table, in how much memory, and what the giver's writes notice: by a copy, and by versions."""
+"""How long a new node takes to have a large table, in how much memory, and what the giver's writes notice: by a copy, and by versions.
 
-import threading
+All files are below $TMPDIR, which needs four times the size of the database. For 10 GB: --rows 23300000 --ways copy
+"""
+
+import multiprocessing
+import multiprocessing.synchronize
+import os
+import pathlib
+import shutil
+import tempfile
 import time
+from multiprocessing.connection import Connection
 
 from common import Agent, Workspace, arguments, machine, milliseconds, percentile, print_fragment
+from harness import Client, wait_until
 
 SCHEMA = """
 CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, name TEXT, number INTEGER, payload TEXT);
 CREATE TABLE u (id INTEGER PRIMARY KEY NOT NULL, v TEXT);
 """
 BATCH = 10_000
+ROW_BYTES = 430
 PAUSE = 0.005
+# Rows by which the new node is seen to have all. Looking at more would map its file into the memory that is measured.
+SAMPLES = 64
+PATIENCE = 3_600
+WAYS = ("copy", "aside", "versions")
 
 
-def write_until(agent: Agent, ended: threading.Event, times: list[float]) -> None:
-    client = agent.client(120)
-    while not ended.is_set():
+class Writer:
+    """Writes single rows and notes how long each takes. A process, so that it never waits for this interpreter."""
+
+    def __init__(self, agent: Agent) -> None:
+        self.ended = multiprocessing.Event()
+        self.results, theirs = multiprocessing.Pipe(duplex=False)
+        multiprocessing.Process(target=self.run, args=(agent.api_port, self.ended, theirs), daemon=True).start()
+
+    @staticmethod
+    def run(port: int, ended: multiprocessing.synchronize.Event, results: Connection) -> None:
+        client, times = Client(port, 120), []
+        while not ended.is_set():
+            began = time.monotonic()
+            client.execute(f"INSERT INTO u VALUES ({time.time_ns()}, 'x')")
+            times.append(time.monotonic() - began)
+            time.sleep(PAUSE)
+        results.send(times)
+
+    def end(self) -> float:
+        """The 99th percentile, in seconds."""
+        self.ended.set()
+        return percentile(self.results.recv(), 99)
+
+
+def disk_speed(size: int) -> float:
+    """Bytes a second at which so many are written in a row and made durable."""
+    piece = os.urandom(1 << 20)
+    with tempfile.TemporaryFile(buffering=0) as file:
         began = time.monotonic()
-        client.execute(f"INSERT INTO u VALUES ({time.time_ns()}, 'x')")
-        times.append(time.monotonic() - began)
-        ended.wait(PAUSE)
+        written = sum(file.write(piece) for _ in range(0, size, len(piece)))
+        os.fsync(file.fileno())
+        return written / (time.monotonic() - began)
 
 
-def join(patina: str, rows: int, threshold: int, quiet: float) -> list[str]:
+def filled(workspace: Workspace, rows: int, lines: str) -> Agent:
+    """A giver that has stopped, so that its rows are on the disk before anything is timed."""
+    giver = Agent(workspace, "giver", schema=SCHEMA, lines=lines).start()
+    client = giver.client(120)
+    for first in range(0, rows, BATCH):
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {min(first + BATCH, rows) - 1})"
+        client.execute(f"{numbers} INSERT INTO t SELECT i, 'row ' || i, i, hex(randomblob(180)) FROM n")
+    giver.terminate(60)
+    return giver
+
+
+def start_aside(taker: Agent, memory: pathlib.Path) -> None:
+    """As near as one machine gets to two: with its database in memory, on processor time that the giver and its client leave."""
+    taker.database = memory / taker.database.name
+    taker.configuration.write_text(taker.configuration.read_text().replace(f"{taker.directory}/{taker.database.name}", str(taker.database)))
+    taker.prefix = ["nice", "-n", "19"]
+    taker.start(wait=False)
+    # Most systems share the processors among sessions first.
+    group = pathlib.Path(f"/proc/{taker.process.pid}/autogroup")
+    if group.exists() and os.getsid(taker.process.pid) == taker.process.pid:
+        group.write_text("19")
+
+
+def join(patina: str, rows: int, way: str, quiet: float, disk: float) -> list[str]:
     """One line of the table."""
     workspace = Workspace(patina)
-    lines = f"copy_above_mb = {threshold}"
+    memory = pathlib.Path(tempfile.mkdtemp(prefix="patina-copy-", dir="/dev/shm")) if way == "aside" else None
+    lines = "copy_above_mb = 0" if way == "versions" else ""
     try:
-        giver = Agent(workspace, "giver", schema=SCHEMA, lines=lines).start()
-        for first in range(0, rows, BATCH):
-            numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {min(first + BATCH, rows) - 1})"
-            giver.client(120).execute(f"{numbers} INSERT INTO t SELECT i, 'row ' || i, i, hex(randomblob(180)) FROM n")
-        # The load is on the disk before anything is timed.
-        giver.terminate(60)
-        giver.start()
-        alone: list[float] = []
-        ended = threading.Event()
-        threading.Timer(quiet, ended.set).start()
-        write_until(giver, ended, alone)
-
-        giving: list[float] = []
-        ended = threading.Event()
-        writer = threading.Thread(target=write_until, args=(giver, ended, giving))
-        taker = Agent(workspace, "taker", [giver], schema=SCHEMA, lines=lines)
-        writer.start()
-        try:
-            began = time.monotonic()
-            client = taker.start().client(120)
-            # One row of each transaction: counting all would map the file into the memory that is measured.
-            samples = range(0, rows, BATCH)
-            while client.scalar(f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})") < len(samples):
-                time.sleep(0.02)
-            took, peak = time.monotonic() - began, taker.resident_bytes("VmHWM")
-        finally:
-            ended.set()
-            writer.join()
-        if client.scalar("SELECT count(*) FROM t") != rows:
-            raise SystemExit("the new node lacks rows")
-        way = "a copy" if "the copy of the database is installed" in taker.log_text() else "versions"
+        giver = filled(workspace, rows, lines)
         size = giver.database.stat().st_size
-        writes = [milliseconds(percentile(each, 99)) for each in (giving, alone)]
-        return [way, f"{size / 1e6:.0f} MB", f"{took:.1f} s", f"{peak / 2**20:.0f} MiB", *writes]
+        writer = Writer(giver.start())
+        time.sleep(quiet)
+        alone = writer.end()
+
+        taker = Agent(workspace, "taker", [giver], schema=SCHEMA, lines=lines)
+        samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
+        found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
+        writer, began = Writer(giver), time.monotonic()
+        if memory:
+            start_aside(taker, memory)
+        else:
+            taker.start(wait=False)
+        wait_until(taker.answers, 20, "the new node answers")
+        client = taker.client(120)
+        wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=0.02)
+        took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
+        wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)
+        by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
+        share = "" if memory else f"{size / took / disk:.0%} of {disk / 1e6:.0f} MB/s"
+        return [
+            f"{by}, aside" if memory else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", f"{size / took / 1e6:.0f} MB/s", share,
+            f"{peak / 2**20:.0f} MiB", milliseconds(giving), milliseconds(alone)]
     finally:
         workspace.close()
+        if memory:
+            shutil.rmtree(memory)
 
 
 def main() -> None:
-    parsed = arguments(__doc__, rows=(600_000, "rows of the table"), quiet=(5.0, "seconds for which the giver writes alone"))
+    parsed = arguments(
+        __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(5.0, "seconds for which the giver writes alone"),
+        ways=(",".join(WAYS), "the lines of the table; `aside` needs three times the database in /dev/shm"))
+    ways = parsed.ways.split(",")
+    if not set(ways) <= set(WAYS):
+        raise SystemExit(f"--ways takes some of {','.join(WAYS)}")
+    # Before all else: the disk is busy with that file for a while after it is gone.
+    disk = disk_speed(parsed.rows * ROW_BYTES)
     print_fragment(
         "A new node",
         f"Two agents on loopback ({machine()}). One has {parsed.rows:,} rows, written {BATCH:,} at a time, and writes a single row every "
-        f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows.",
-        ["by", "database", "time", "peak memory", "giver's write p99", "without a new node"],
-        [join(parsed.patina, parsed.rows, threshold, parsed.quiet) for threshold in (8, 0)])
+        f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows. Both share "
+        "disk and processors; *aside*, the new node has its database in memory and the lowest priority. The disk's speed is that of one "
+        "file of the same size, written in a row and synced.",
+        ["by", "database", "time", "speed", "of the disk's", "peak memory", "giver's write p99", "without a new node"],
+        [join(parsed.patina, parsed.rows, way, parsed.quiet, disk) for way in ways])
 
 
 if __name__ == "__main__":

@@ -329,7 +329,14 @@ private func makeLogMethods() -> sqlite3_io_methods {
     methods.xLock = { file, level in flushed(file) { $0.methods.xLock($1, level) } }
     methods.xUnlock = { file, level in flushed(file) { $0.methods.xUnlock($1, level) } }
     methods.xCheckReservedLock = { file, result in flushed(file) { $0.methods.xCheckReservedLock($1, result) } }
-    methods.xFileControl = { file, operation, argument in flushed(file) { $0.methods.xFileControl($1, operation, argument) } }
+    methods.xFileControl = { file, operation, argument in
+        // Asked after a failure, when SQLite may have taken the transaction back and let go of its lock: nothing may be written then.
+        if operation == SQLITE_FCNTL_LAST_ERRNO {
+            let log = writer(file)
+            return log.methods.xFileControl(log.file, operation, argument)
+        }
+        return flushed(file) { $0.methods.xFileControl($1, operation, argument) }
+    }
     methods.xSectorSize = { file in
         let writer = writer(file)
         return writer.methods.xSectorSize(writer.file)

@@ -16,7 +16,7 @@ public struct HTTPLimits: Hashable, Sendable {
     public var inlineBytes = 16 * 1_024
     /// Larger bodies are worked on one after another.
     public var largeBytes = 1_024 * 1_024
-    /// Bytes of a query's answer that are sent in one go.
+    /// Bytes of a query's answer that are sent in one go. Behind the first piece of a longer one, nearly twice as many.
     public var rowBytes = 64 * 1_024
     /// Those of connections.
     public var web = WebLimits()

@@ -23,7 +23,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     @exclusivity(unchecked) private var lines: RowWriter
     @exclusivity(unchecked) private var rows: Int64 = 0
     private var isOpen = false
-    private var isStream = false
+    @exclusivity(unchecked) private var isStream = false
 
     /// - Parameter limit: where the query has a place, which it gives back once it is known to be good: a long answer does not keep one.
     init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm) {
@@ -47,8 +47,12 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     func append(_ row: UnsafeBufferPointer<Cell>) -> Bool {
         rows += 1
         lines.append(row: row, number: rows)
-        return lines.count >= batchBytes
+        return lines.count >= (isStream ? laterBytes : batchBytes)
     }
+
+    /// Of the pieces behind the first: half as many calls of the system, and wakings of the client. A little less than twice the first, so
+    /// that with their last row they fit the memory that the first has made the writer take.
+    private var laterBytes: Int { 2 * batchBytes - batchBytes / 64 }
 
     func flush(resume: @escaping @Sendable () -> Void) -> RowSinkState {
         beginStream()

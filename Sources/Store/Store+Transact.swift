@@ -109,6 +109,8 @@ extension Store {
             }
             return try run(prepared, statement, &returned)
         } catch {
+            // It may have stopped between two rows, and is ended while its parameters are there.
+            recycle(&last)
             if let excess = context.excess { throw excess }
             if context.refusal != nil, let analysis = Analysis(statement.sql) { return try analyze(analysis) }
             if let refusal = context.refusal ?? QueryTables.refusal(of: error) {

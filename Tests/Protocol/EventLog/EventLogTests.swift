@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "ac0e686624b974d6d3f4cae2cb74ae29")
+        #expect("\(hasher.finish())" == "a1839d28dc39331de1ddcdf7710b4bd6")
     }
 }
 

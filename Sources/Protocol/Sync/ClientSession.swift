@@ -3,7 +3,7 @@ struct ClientSession: Sendable {
     enum State: Sendable {
         /// We greeted; the server has not answered.
         case greeting
-        /// We answered the server's sample, for which a sketch of this width was in order. After the last such answer a state must come.
+        /// We answered the server's sample, for which a sketch of this width was in order. After the last such answer no sample may come.
         case comparing(width: Int, isLast: Bool)
         /// The server tells what it knows.
         case learning(PeerState, bytes: Int)
@@ -82,8 +82,8 @@ struct ServedSession: Sendable {
     enum State: Sendable {
         /// The client has not greeted.
         case opened
-        /// We sent a sample and wait for a sketch. After the last one a state must follow.
-        case comparing(isLast: Bool)
+        /// We wait for a sketch: after a sample, or of the width that we asked for. After the last sample no other may follow.
+        case comparing(isLast: Bool, width: Int? = nil)
         /// Nothing is asked.
         case idle
         /// The store reads; what is listed did not fit the bound of a request.

@@ -20,8 +20,13 @@ struct Sketch: Hashable, Sendable {
     /// An actor is in one cell of each row.
     static let rows = 4
     private static let placeBits = 9
-    /// Cells of a row at most: enough for about 1,500 actors that differ.
+    /// Cells of a row at most, unless the server asks for more: enough for about 1,500 actors that differ.
     static let widthLimit = 1 << placeBits
+    /// One that is asked for is so many times as wide as the one before: all together cost a third more than the last.
+    static let widening = 4
+    /// The most that is asked for: enough for about 100,000, and the whole state of a ledger is no longer than what those may cost.
+    static let widenedLimit = 32_768
+    private static let widenedPlaceBits = 16
     /// What one cell more in every row costs on the wire.
     static let columnBytes = rows * 12
     /// Half of a word names the key; the other half shows that there is only one.
@@ -32,9 +37,9 @@ struct Sketch: Hashable, Sendable {
     /// Row after row.
     private(set) var cells: [Cell]
 
-    /// - Parameter width: 1 to `widthLimit`.
+    /// - Parameter width: 1 to `widenedLimit`.
     init(width: Int) {
-        precondition((1...Self.widthLimit).contains(width), "a sketch has a width within its bound")
+        precondition((1...Self.widenedLimit).contains(width), "a sketch has a width within its bound")
         self.width = width
         cells = Array(repeating: Cell(), count: Self.rows * width)
     }
@@ -49,17 +54,18 @@ struct Sketch: Hashable, Sendable {
     static func key(of actor: ActorID) -> UInt64 { actor.high >> UInt64(64 - keyBits) }
 
     private func index(of key: UInt64, row: Int) -> Int {
-        let place = Int(truncatingIfNeeded: mixed(key) >> UInt64(Self.placeBits * row)) & (Self.widthLimit - 1)
-        return row * width + (place * width) >> Self.placeBits
+        let bits = width > Self.widthLimit ? Self.widenedPlaceBits : Self.placeBits
+        let place = Int(truncatingIfNeeded: mixed(key) >> UInt64(bits * row)) & (1 << bits - 1)
+        return row * width + (place * width) >> bits
     }
 
     mutating func add(_ digest: UInt64, key: UInt64) {
         for row in 0..<Self.rows { cells[index(of: key, row: row)].add(digest, digest &* key) }
     }
 
-    /// Of a sketch of the greatest width: that of the same ledger with fewer cells.
+    /// Of a sketch of `widthLimit`: that of the same ledger with fewer cells.
     func narrowed(to width: Int) -> Sketch {
-        precondition(self.width == Self.widthLimit, "only the widest sketch tells all places apart")
+        precondition(self.width == Self.widthLimit, "only a sketch with a cell for each place can be narrowed")
         var result = Sketch(width: width)
         for (index, cell) in cells.enumerated() {
             let (row, place) = (index >> Self.placeBits, index & (Self.widthLimit - 1))
@@ -117,7 +123,7 @@ struct Sketch: Hashable, Sendable {
     // MARK: On the wire
 
     init(from reader: inout ByteReader) throws(MalformedInput) {
-        let width = try reader.readListCount(of: "columns of a sketch", least: Self.columnBytes, limit: Self.widthLimit)
+        let width = try reader.readListCount(of: "columns of a sketch", least: Self.columnBytes, limit: Self.widenedLimit)
         guard width > 0 else { throw MalformedInput("a sketch without cells") }
         self.init(width: width)
         for index in cells.indices {
@@ -135,8 +141,8 @@ struct Sketch: Hashable, Sendable {
     }
 }
 
-/// Makes sketches of a node's ledger. Of a large one the widest is kept up to date, so that a session costs nothing for the actors that
-/// do not write any more.
+/// Makes sketches of a node's ledger. Of a large one that of `Sketch.widthLimit` is kept up to date, so that a session costs nothing for
+/// the actors that do not write any more.
 struct Sketcher: Sendable {
     /// A ledger of no more actors is gone through each time: it is not much larger than the 32 KiB that would be kept.
     static let keptAbove = 512
@@ -153,7 +159,7 @@ struct Sketcher: Sendable {
     }
 
     mutating func sketch(of ledger: VersionLedger, width: Int) -> Sketch {
-        guard ledger.actors.count > Self.keptAbove else { return Sketch(of: ledger, width: width) }
+        guard ledger.actors.count > Self.keptAbove, width <= Sketch.widthLimit else { return Sketch(of: ledger, width: width) }
         if let kept, digest == ledger.fingerprint.low { return kept.narrowed(to: width) }
         let widest = Sketch(of: ledger, width: Sketch.widthLimit)
         (kept, digest) = (widest, ledger.fingerprint.low)

@@ -24,6 +24,8 @@ extension Sync {
             answer(sample, actors: actors, failed: 0, at: index, ledger: context.ledger, into: &outputs)
         case (.comparing(let width, isLast: false), .sample(let sample, let actors)):
             answer(sample, actors: actors, failed: width, at: index, ledger: context.ledger, into: &outputs)
+        case (.comparing(let width, _), .wider) where Self.canWiden(width):
+            widen(from: width, at: index, ledger: context.ledger, into: &outputs)
         case (.greeting, .state(let part)), (.comparing, .state(let part)):
             try learn(part, known: PeerState(), bytes: frame.remaining, at: index, now: now, context: context, into: &outputs)
         case (.learning(let known, let bytes), .state(let part)):
@@ -72,7 +74,7 @@ extension Sync {
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .rows), (.comparing, _),
-            (_, .sample), (_, .sketch), (_, .copy), (.copying, _):
+            (_, .sample), (_, .sketch), (_, .wider), (_, .copy), (.copying, _):
             throw MalformedInput("a frame that is out of place")
         }
     }

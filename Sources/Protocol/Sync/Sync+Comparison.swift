@@ -52,13 +52,24 @@ extension Sync {
         let width = min(max(Self.width(least: least, likely: likely, among: actors), 3 * failed), Sketch.widthLimit)
         var writer = ByteWriter()
         if failed < width, width * Sketch.columnBytes < (actors - likely) * Self.stateBytes {
-            SyncFrame.sketch(sketcher.sketch(of: ledger, width: width)).write(to: &writer)
+            SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
         } else {
             // Buckets are worth their bytes while some of them are equal.
             let buckets = ledger.bucketDigests(bits: likely < actors / 4 ? ledger.suitableBucketBits : 0)
             SyncFrame.greeting(.init(actor: actor, fingerprint: ledger.fingerprint, buckets: buckets)).write(to: &writer)
         }
         own[index].state = .comparing(width: width, isLast: failed > 0)
+        write(writer, to: own[index].id, into: &outputs)
+    }
+
+    static func canWiden(_ width: Int) -> Bool { (Sketch.widthLimit..<Sketch.widenedLimit).contains(width) }
+
+    /// Samples cannot count so many actors. That a sketch has failed shows that enough of them differ to pay for the next.
+    mutating func widen(from failed: Int, at index: Int, ledger: VersionLedger, into outputs: inout [Output]) {
+        let width = failed * Sketch.widening
+        var writer = ByteWriter()
+        SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
+        own[index].state = .comparing(width: width, isLast: true)
         write(writer, to: own[index].id, into: &outputs)
     }
 
@@ -112,8 +123,9 @@ extension Sync {
         write(writer, to: served[index].id, into: &outputs)
     }
 
-    /// - Parameter isLast: no further sketch may be asked for.
-    mutating func answer(_ sketch: Sketch, isLast: Bool, at index: Int, ledger: VersionLedger, into outputs: inout [Output]) {
+    /// - Parameter isLast: no further sample may be sent.
+    mutating func answer(_ sketch: Sketch, isLast: Bool, canWiden: Bool, at index: Int, ledger: VersionLedger, into outputs: inout [Output])
+    {
         var rest = sketcher.sketch(of: ledger, width: sketch.width)
         rest.subtract(sketch)
         let keys = rest.peel()
@@ -125,6 +137,11 @@ extension Sync {
             }
         } else if !isLast, sketch.width < Sketch.widthLimit, rest.suspects(among: all.count) > Self.suspectsLimit + 8 * sketch.width {
             return askForSketch(behind: ByteWriter(), isLast: true, at: index, ledger: ledger, into: &outputs)
+        } else if canWiden, isWorthWidening(rest, among: all.count) {
+            var writer = ByteWriter()
+            SyncFrame.wider.write(to: &writer)
+            served[index].state = .comparing(isLast: true, width: sketch.width * Sketch.widening)
+            return write(writer, to: served[index].id, into: &outputs)
         } else {
             // What is left still tells of most actors that they are not in it.
             let found = Set(keys)
@@ -132,6 +149,13 @@ extension Sync {
         }
         absent.agree(ledger, but: actors)
         tell(ledger.state(of: actors), behind: ByteWriter(), at: index, ledger: ledger, into: &outputs)
+    }
+
+    /// Whether a wider sketch costs less than the states of all that `rest` leaves open. Three actors a column differ, or it had decoded.
+    private func isWorthWidening(_ rest: Sketch, among actors: Int) -> Bool {
+        let bytes = rest.width * Sketch.widening * Sketch.columnBytes
+        return Self.canWiden(rest.width) && bytes + 16 <= limits.messageBytes
+            && bytes < (rest.suspects(among: actors) - 3 * rest.width) * Self.stateBytes
     }
 
     private mutating func tell(

@@ -37,8 +37,11 @@ extension Sync {
             // The client told us its digest: it may have something for us, too.
             if greeting.actor != actor { heard(greeting.fingerprint, from: greeting.actor, now: now, into: &outputs) }
         case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, ledger: context.ledger, into: &outputs)
-        case (.comparing(let isLast), .sketch(let sketch)):
-            answer(sketch, isLast: isLast, at: index, ledger: context.ledger, into: &outputs)
+        case (.comparing(let isLast, let width), .sketch(let sketch, let canWiden)):
+            guard width.map({ sketch.width == $0 }) ?? (sketch.width <= Sketch.widthLimit) else {
+                throw MalformedInput("a sketch of \(sketch.width) columns, which were not asked for")
+            }
+            answer(sketch, isLast: isLast, canWiden: canWiden, at: index, ledger: context.ledger, into: &outputs)
         case (.idle, .request(let request)) where request.audit != nil:
             guard case .examine(let question)? = request.audit else { throw MalformedInput("a task that is for no peer") }
             served[index].state = .examining
@@ -55,7 +58,7 @@ extension Sync {
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
-            (.estimating, .greeting), (.giving, .greeting):
+            (_, .wider), (.estimating, .greeting), (.giving, .greeting):
             throw MalformedInput("a frame that is out of place")
         }
     }

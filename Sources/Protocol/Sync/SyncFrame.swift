@@ -13,6 +13,7 @@ enum SyncFrame {
         case sample = 10
         case sketch = 11
         case copy = 12
+        case wider = 13
     }
 
     /// Client: who asks, and the digest of what it knows.
@@ -37,8 +38,10 @@ enum SyncFrame {
     case rows(AuditAnswer)
     /// Server: we know of so many actors, and too much to tell it all; send a sketch.
     case sample(BucketSample, actors: Int)
-    /// Client: what it knows, in as many cells as the sample made it think necessary.
-    case sketch(Sketch)
+    /// Client: what it knows, in as many cells as the sample made it think necessary; and whether it may be asked for a wider one.
+    case sketch(Sketch, canWiden: Bool = false)
+    /// Server: that sketch was too narrow by far; send one that is `Sketch.widening` times as wide.
+    case wider
     /// Either side: about a copy of the database.
     case copy(CopyFrame)
 
@@ -76,6 +79,8 @@ enum SyncFrame {
     private static let auditMark: UInt8 = 0xA7
     /// Stands before the sample in a greeting.
     fileprivate static let sampleMark: UInt8 = 0x5C
+    /// Stands behind a sketch whose sender may be asked for a wider one.
+    private static let widenMark: UInt8 = 0x57
     /// Stands before the news in the last frame of an answer.
     private static let newsMark: UInt8 = 1
     /// Ranges of one set of intervals are refused beyond this.
@@ -115,7 +120,10 @@ enum SyncFrame {
         case .sample:
             let actors = try reader.readCount(limit: Int(Int32.max), of: "actors of a ledger")
             return .sample(try BucketSample(fineFrom: &reader), actors: actors)
-        case .sketch: return .sketch(try Sketch(from: &reader))
+        case .sketch:
+            let sketch = try Sketch(from: &reader)
+            return .sketch(sketch, canWiden: (try? reader.readByte()) == widenMark)
+        case .wider: return .wider
         case .copy: return try CopyFrame.read(from: &reader).map { .copy($0) }
         case nil: return nil
         }
@@ -167,9 +175,12 @@ enum SyncFrame {
             body.write(Kind.sample.rawValue)
             body.writeVarint(UInt64(actors))
             sample.write(to: &body)
-        case .sketch(let sketch):
+        case .sketch(let sketch, let canWiden):
             body.write(Kind.sketch.rawValue)
             sketch.write(to: &body)
+            if canWiden { body.write(Self.widenMark) }
+        case .wider:
+            body.write(Kind.wider.rawValue)
         case .copy(let frame):
             body.write(Kind.copy.rawValue)
             frame.write(to: &body)

@@ -235,7 +235,7 @@ struct PeerMessages {
         case 6: .empties((0..<choices.below(4)).map { _ in EmptyVersions(actor: actor(), versions: versions()) })
         case 7: .end(remaining: wants(), news: choices.one(in: 2) ? state() : nil)
         case 8: .sample(.fine(of: ledger()), actors: Int(min(choices.counter(), UInt64(Int32.max))))
-        case 9: .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)))
+        case 9: choices.below(8) == 0 ? .wider : .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)), canWiden: choices.below(2) == 0)
         default: .rows(AuditAnswer())
         }
     }

@@ -139,6 +139,7 @@ import Testing
             .greeting(.init(actor: Sample.actor(4), fingerprint: fingerprint, buckets: [2], sample: .coarse(of: ledger))),
             .sample(.fine(of: ledger), actors: 300),
             .sketch(Sketch(of: ledger, width: 2)),
+            .wider,
             .copy(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, copy: 3, offset: 2_048, wants: wants))),
             .copy(.decline(.noRoom)), .copy(.offer(copy: 3, offset: 2_048, databaseBytes: 1 << 30)),
             .copy(.piece([1, 2, 3], isLast: true)),

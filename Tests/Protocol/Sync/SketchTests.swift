@@ -63,7 +63,7 @@ import Testing
 
     @Test(
         "sketches: one without cells, with too many or with fewer than it says is refused (width, bytes)",
-        arguments: [(0, 48), (513, 30_000), (2, 95)])
+        arguments: [(0, 48), (32_769, 1_600_000), (2, 95)])
     func refused(width: UInt64, bytes: Int) {
         var writer = ByteWriter()
         writer.write(SyncFrame.Kind.sketch.rawValue)
@@ -90,6 +90,39 @@ import Testing
         #expect(part.state.actors.map(\.actor) == harness.context.ledger.actors)
         harness.receive(id, .sketch(Sketch(width: 2)))
         #expect(harness.resets == [id])
+    }
+
+    @Test("sketches: only who says that it can is asked for a wider one; a former build is told all (can widen)", arguments: [true, false])
+    func wider(canWiden: Bool) throws {
+        let harness = try asking(actors: 8_000)
+        harness.receive(id, .sketch(Sketch(width: Sketch.widthLimit), canWiden: canWiden))
+        let frames = try harness.written(isFirst: false)
+        guard canWiden else {
+            #expect(frames.reduce(0) { if case .state(let part) = $1 { $0 + part.state.actors.count } else { $0 } } == 8_000)
+            return
+        }
+        guard case .wider? = frames.first else { throw MalformedInput("no wider one was asked for") }
+        // The same one again could go on for ever.
+        harness.receive(id, .sketch(Sketch(width: Sketch.widthLimit), canWiden: true))
+        #expect(harness.resets == [id])
+    }
+
+    @Test("sketches: a wide one that was not asked for ends the session")
+    func unasked() throws {
+        let harness = try asking(actors: 400)
+        harness.receive(id, .sketch(Sketch(width: Sketch.widthLimit + 1)))
+        #expect(harness.resets == [id])
+    }
+
+    @Test("sketches: a client widens three times, and a narrow one never (actors at the server)", arguments: [(400, 0), (20_000, 3)])
+    func widenings(actors: Int, times: Int) throws {
+        let harness = SyncHarness(ledger: SyncPair.ledger(actors: 400))
+        let id = try #require(harness.openSession(with: 1, digest: Fingerprint(high: 1, low: 1)))
+        harness.receive(id, .sample(.fine(of: SyncPair.ledger(actors: actors)), actors: actors), isFirst: true)
+        for round in 0...times {
+            harness.receive(id, .wider)
+            #expect(harness.resets == (round < times ? [] : [id]))
+        }
     }
 
     @Test("sketches: a client answers two samples, and no third")

@@ -25,6 +25,17 @@ import Testing
         #expect((pair.server.sync.sketcher.kept != nil) == (actors > Sketcher.keptAbove))
     }
 
+    @Test(
+        "sync cost: more differ than a sample counts, and sketches widen (actors that differ, sketches)",
+        arguments: [(1_800, 2), (7_000, 3)])
+    func widened(count: Int, sketches: Int) throws {
+        let pair = SyncPair(SyncPair.ledger(actors: 10 * count))
+        let changes = pair.diverge(count)
+        let talk = try pair.talk()
+        #expect(talk.bytes <= 160 * count + 512 && talk.sketches == sketches)
+        #expect(pair.due(changes).isSubset(of: talk.told))
+    }
+
     @Test("sync cost: the baseline, and a member that cannot, get buckets and pay for them (is baseline)", arguments: [true, false])
     func buckets(isBaseline: Bool) throws {
         let ledger = SyncPair.ledger(actors: 1_000)
@@ -72,6 +83,21 @@ import Testing
         #expect(missing().count == 600 - AbsentVersions.agreedActors + 1)
         for _ in 0..<2 { _ = try pair.talk() }
         #expect(missing() == [filled])
+    }
+
+    @Test(
+        "sync cost: within its bound on both sides of every width (actors)", .enabled(if: sessions != nil),
+        arguments: [3_000, 12_000, 30_000, 100_000, 300_000])
+    func everyWidth(actors: Int) throws {
+        let pair = SyncPair(SyncPair.ledger(actors: actors))
+        var changes: [LedgerChange] = []
+        for count in [300, 600, 1_000, 1_500, 1_650, 3_000, 6_000, 6_500, 10_000, 25_000, 26_000, 100_000] where count <= actors {
+            changes += pair.diverge(count - changes.count)
+            let talk = try pair.talk()
+            #expect(talk.bytes <= 160 * count + 512, "\(count) actors differ")
+            #expect(pair.due(changes).isSubset(of: talk.told), "\(count) actors differ")
+            print("\(count) of \(actors) actors differ: \(talk.bytes) bytes, \(talk.bytes / count) each, \(talk.roundTrips) round trips")
+        }
     }
 
     @Test("sync cost: bytes against actors and those that differ", .enabled(if: sessions != nil))

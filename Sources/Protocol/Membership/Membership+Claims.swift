@@ -24,8 +24,15 @@ extension Membership {
         let present = members[place].precedence
         if claim.precedence == present {
             if claim.state == .suspect, confirm(claim.record.actor, by: claim.marks, now: now, into: &outputs) { return }
-            // Only a backlog is worth saving at; otherwise sending more than is needed is what beats loss.
-            if hasBacklog, claim.record.actor != sender { updates.heard(place, weight: hearingWeight) }
+            guard claim.record.actor != sender else { return }
+            // Sending more than is needed is what beats loss. But a backlog is worth saving at, and so are suspicions: each is spread anew
+            // with every confirmation, and who misses one does nobody wrong.
+            if hasBacklog {
+                updates.heard(place, weight: hearingWeight)
+            } else if claim.state == .suspect, bitWidth(members.count) > 7, claim.marks.count == suspicions[claim.record.actor]?.marks.count
+            {
+                updates.heard(place, weight: 2)
+            }
             return
         }
         var claim = claim
@@ -142,9 +149,9 @@ extension Membership {
             generation += 1
             incarnation = 0
         } else if claim.incarnation > identity.incarnation {
-            incarnation = claim.incarnation + 1
+            incarnation = self.incarnation(after: claim.incarnation)
         } else if claim.incarnation == identity.incarnation, claim.state > .alive {
-            incarnation = claim.incarnation + 1
+            incarnation = self.incarnation(after: claim.incarnation)
         } else {
             return
         }

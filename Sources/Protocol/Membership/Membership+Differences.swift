@@ -129,12 +129,7 @@ extension Membership {
         guard claim.precedence > members[place].precedence else { return false }
         adopt(claim, at: place, isNews: false, now: now, into: &outputs)
         suspicions[claim.record.actor]?.isPrivate = true
-        // A ping, because that is answered also by who has objected already.
-        lastSequence += 1
-        let ping = MembershipPacket.Body.ping(sequence: lastSequence, target: claim.record.actor, digest: digest)
-        var writer = packet(ping, withAttributes: false, capacity: MembershipPacket.headBytes)
-        claim.write(to: &writer)
-        emit(writer.bytes, to: claim.record.address, reliably: true, into: &outputs)
+        confront(with: claim, into: &outputs)
         return true
     }
 

@@ -14,6 +14,8 @@ extension Membership {
         outputs.append(.schedule(.probe(life: life), at: probeDue))
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         outputs.append(.schedule(.forget(life: life), at: now + forgetPeriod))
+        // It may have fired while this node had left.
+        if suspicionsDue != nil { watchSuspicions(notBefore: now, into: &outputs) }
         announcePeriodPassed(now: now, into: &outputs)
     }
 
@@ -56,7 +58,7 @@ extension Membership {
             dropFoundMembers()
             sample(known.map(\.address), isAlone ? configuration.joinFanout : 1, into: &addresses)
         }
-        if let place = gossipRandom.element(of: members.departed), members[place].state == .down {
+        if let place = gossipRandom.element(of: members.departed), members[place].state == .down, isTurnToAnnounce() {
             let address = members[place].record.address
             if !addresses.contains(address) { addresses.append(address) }
         }
@@ -65,6 +67,14 @@ extension Membership {
             send(.announce, to: address, introducing: true, into: &outputs)
         }
     }
+
+    /// If all of a large cluster announced themselves to its one member that is down, that would be hundreds of packets a second, under
+    /// which a member that was only slow never gets up again. About `announcers` do, for each that is gone.
+    private mutating func isTurnToAnnounce() -> Bool {
+        !isLarge || gossipRandom.below(members.count) < Self.announcers * members.departed.count
+    }
+
+    private static let announcers = 8
 
     /// Appends up to `count` different elements of `candidates` that are not there yet.
     private mutating func sample(_ candidates: [Address], _ count: Int, into addresses: inout [Address]) {

@@ -38,7 +38,9 @@ extension Membership {
             if case .list = packet.body { isList = true }
             if isList, firstInformant == nil { firstInformant = sender }
             let places = members.places(of: packet.claims)
+            let isStale = !isList && comesFromAfar(packet)
             for (claim, place) in zip(packet.claims, places) {
+                if isStale, place != MemberTable.own, claim.state == .suspect || claim.state == .down { continue }
                 learn(claim, about: place, by: sender, wholesale: isList, now: now, into: &outputs)
             }
         }
@@ -47,6 +49,16 @@ extension Membership {
         if case .announce = packet.body, source != packet.sender.address { noteMisplaced(packet.sender, at: source) }
         // Who accuses us must hear the objection, whatever becomes of the gossip.
         if incarnation != identity.incarnation { send(.gossip, to: packet.sender.address, reliably: true, into: &outputs) }
+    }
+
+    /// Whether a packet is of a member that is down here, or was written before its sender's last objection. When a cut heals, messages
+    /// arrive that have waited all the time, and accuse everybody on this side. In a large cluster spreading that would be a storm.
+    private func comesFromAfar(_ packet: MembershipPacket) -> Bool {
+        guard members.remembered > Self.smallCluster, !packet.claims.isEmpty, let place = members.place(of: packet.sender.actor) else {
+            return false
+        }
+        let known = members[place]
+        return known.state == .down || (known.record.generation == packet.sender.generation && known.incarnation > packet.incarnation)
     }
 
     private mutating func answer(_ packet: MembershipPacket, reliably: Bool, now: Instant, into outputs: inout [Output]) {
@@ -196,6 +208,9 @@ extension Membership {
     /// How often one piece of news is sent: lambda * ceil(log2(n + 1)).
     private var transmissionLimit: Int { configuration.transmissionFactor * bitWidth(members.count) }
 
+    /// How many of them are worth packets of their own in a large cluster.
+    private var eagerLimit: Int { max(15, bitWidth(members.count) + 4) }
+
     /// With how many of them the attributes of a new member go. Sending news log2(n) times each reaches nearly everybody; the rest of the
     /// sendings are against loss and for those who come late, and there lists make up for it. A node that has just started
     /// may be in a crowd without knowing it, where a member that comes without attributes would cross every link twice.
@@ -213,21 +228,30 @@ extension Membership {
 
     mutating func scheduleGossip(now: Instant, into outputs: inout [Output]) {
         guard !isGossipScheduled, phase == .running else { return }
-        isGossipScheduled = true
         // A random start keeps the members from gossiping in step.
         let delay = timingRandom.duration(in: .zero...configuration.gossipPeriod)
-        outputs.append(.schedule(.gossip(life: life), at: now + delay))
+        scheduleGossip(at: now + delay, into: &outputs)
+    }
+
+    private mutating func scheduleGossip(at time: Instant, into outputs: inout [Output]) {
+        isGossipScheduled = true
+        pace.gossipDue = time
+        outputs.append(.schedule(.gossip(life: life), at: time))
+    }
+
+    /// Whether there is news that is worth packets of its own. In a large cluster the first sendings reach all but a few in a million;
+    /// the others ride on probes, which costs nobody an event and reaches those that are spared.
+    private var hasFreshNews: Bool {
+        isLarge && !hasBacklog ? updates.hasNews(sentLessThan: eagerLimit) : !updates.isEmpty
     }
 
     /// Much came or went at once: more news is pending than two datagrams take.
     var hasBacklog: Bool { updates.bytes > 2 * limits.datagramBytes }
 
     mutating func gossip(now: Instant, into outputs: inout [Output]) {
+        weighGossipPace(now: now, into: &outputs)
         isGossipScheduled = false
-        if chaos.point(.gossipLate) {
-            isGossipScheduled = true
-            return outputs.append(.schedule(.gossip(life: life), at: now + configuration.gossipPeriod))
-        }
+        if chaos.point(.gossipLate) { return scheduleGossip(at: now + configuration.gossipPeriod, into: &outputs) }
         tendCrowd(now: now, into: &outputs)
         let peers = pick(configuration.gossipFanout)
         // Alone there is nobody to tell; whoever joins is sent the whole list.
@@ -236,18 +260,19 @@ extension Membership {
         // that what others send meanwhile is noticed.
         let isBacklog = hasBacklog
         let bulk = isBacklog ? min(configuration.listMessageBytes, limits.messageBytes, updates.bytes) / 4 : 0
-        for peer in peers where !updates.isEmpty {
+        for peer in peers where hasFreshNews {
             send(.gossip, to: peer.address, reliably: isBacklog, bulk: bulk, into: &outputs)
         }
-        guard !isGossipScheduled, !updates.isEmpty || crowd.isOn || crowd.isAsking else { return }
-        isGossipScheduled = true
-        outputs.append(.schedule(.gossip(life: life), at: now + configuration.gossipPeriod))
+        guard !isGossipScheduled, hasFreshNews || crowd.isOn || crowd.isAsking else { return }
+        // Who is behind leaves it to the others, but for its own news.
+        let isResting = isBehind && !crowd.isOn && !updates.contains(MemberTable.own)
+        scheduleGossip(at: now + configuration.gossipPeriod * (isResting ? 3 : 1), into: &outputs)
     }
 
-    /// Up to `count` different present members, drawn uniformly; never this node. Suspects are left out on request.
+    /// Up to `count` different present members, drawn at random; never this node. Suspects are left out on request.
     mutating func pick(_ count: Int, except excluded: ActorID? = nil, suspects: Bool = true) -> [MemberRecord] {
         let me = identity.record.actor
-        func isEligible(_ actor: ActorID, _ suspicions: borrowing [ActorID: Suspicion]) -> Bool {
+        func isEligible(_ actor: ActorID, _ suspicions: borrowing SortedDictionary<ActorID, Suspicion>) -> Bool {
             actor != me && actor != excluded && (suspects || suspicions[actor] == nil)
         }
         guard count > 0 else { return [] }
@@ -263,7 +288,7 @@ extension Membership {
         picked.reserveCapacity(count)
         // In a large list draws rarely meet. The bound on tries matters only when nearly everybody is suspected.
         for _ in 0..<(16 * count) where picked.count < count {
-            let record = members[gossipRandom.below(members.count)]
+            let record = members[drawPosition()]
             if isEligible(record.actor, suspicions), !picked.contains(record) { picked.append(record) }
         }
         return picked

@@ -35,6 +35,7 @@ extension Membership {
     mutating func probePeriodPassed(now: Instant, into outputs: inout [Output]) {
         // After a standstill the answers may be among the packets that wait to be read.
         let stalled = now - probeDue > configuration.stallTolerance
+        weighProbePace(now: now, into: &outputs)
         let failed = probes
         probes.removeAll(keepingCapacity: true)
         for probe in failed { fail(probe, stalled: stalled, now: now, into: &outputs) }
@@ -113,8 +114,15 @@ extension Membership {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         let waiting = probes[index]
         let target = waiting.target
-        guard members.member(target.actor) != nil else { return }
-        let helpers = pick(configuration.indirectProbes, except: target.actor, suspects: false)
+        guard let place = members.place(of: target.actor), members[place].state.isPresent else { return }
+        if isLarge, waiting.deadline - now < configuration.probePeriod / 4 {
+            // This node is so late that the other ways have no time. One lost datagram must not make a suspect.
+            probes.remove(at: index)
+            return
+        }
+        // A dozen probe a suspect at the same time. If it is merely slow, every ping keeps it longer from objecting.
+        let isPressed = isLarge && (members[place].state == .suspect || Pace.saysBehind(members[place].incarnation))
+        let helpers = pick(min(configuration.indirectProbes, isPressed ? 1 : .max), except: target.actor, suspects: false)
         let body = MembershipPacket.Body.pingRequest(
             sequence: sequence, target: target.actor, address: target.address, patience: waiting.deadline - now)
         for helper in helpers { send(body, to: helper.address, into: &outputs) }

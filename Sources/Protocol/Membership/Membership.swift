@@ -12,7 +12,8 @@
 /// life without waiting; lists are compared by a digest and sent only when they differ; a process that stood still notices
 /// it and accuses nobody; whoever is said to be down and was hardly suspected here is suspected first, so that two sides of a
 /// cut that has healed do not bury each other's members; of large lists only the differences are sent (`ListDifference`); when many
-/// members arrive at once, the news goes along a tree and not by gossip (`Crowd`).
+/// members arrive at once, the news goes along a tree and not by gossip (`Crowd`); a member that cannot keep up with
+/// gossip says so and is spared (`Pace`).
 public struct Membership: ~Copyable {
     /// Everything that can happen to the machine.
     public enum Event: Hashable, Sendable {
@@ -47,7 +48,7 @@ public struct Membership: ~Copyable {
         case probeTimeout(sequence: UInt64)
         /// The probe that this node does for another one, with this sequence number of its own, was not answered in time.
         case relayTimeout(sequence: UInt64)
-        /// The suspicion of a member may have lasted long enough.
+        /// The suspicion of a member may have lasted long enough; with the node's own actor, that of any member.
         case suspicion(ActorID)
         case gossip(life: UInt64)
         case exchange(life: UInt64)
@@ -75,7 +76,9 @@ public struct Membership: ~Copyable {
     /// Everybody, this node included.
     var members: MemberTable
     /// Of exactly the suspects.
-    var suspicions: [ActorID: Suspicion] = [:]
+    var suspicions = SortedDictionary<ActorID, Suspicion>()
+    /// When the one timer fires that a large cluster has for all of them; nil when there is none.
+    var suspicionsDue: Instant?
     /// Since when each of those that are down or left is gone.
     var goneSince: [ActorID: Instant] = [:]
     var updates = UpdateQueue()
@@ -106,6 +109,7 @@ public struct Membership: ~Copyable {
     var relays: [UInt64: RelayedProbe] = [:]
     /// How much this node doubts its own health: 0 to `healthCap` (Lifeguard's local health multiplier).
     var doubt = 0
+    var pace = Pace()
     var probeDue = Instant.zero
     var isGossipScheduled = false
     /// A list was found to differ, or none was compared yet.
@@ -278,6 +282,8 @@ public struct Membership: ~Copyable {
             probeTimedOut(sequence, now: now, into: &outputs)
         case .relayTimeout(let sequence):
             relayTimedOut(sequence, now: now, into: &outputs)
+        case .suspicion(identity.record.actor):
+            suspicionsTimePassed(now: now, into: &outputs)
         case .suspicion(let actor):
             suspicionTimePassed(actor, now: now, into: &outputs)
         case .gossip(let life):

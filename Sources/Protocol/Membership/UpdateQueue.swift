@@ -39,6 +39,10 @@ struct UpdateQueue: Sendable {
     var isEmpty: Bool { count == 0 }
     func contains(_ place: Place) -> Bool { Int(place) < pending.count && pending[Int(place)].token != 0 }
 
+    func hasNews(sentLessThan times: Int) -> Bool {
+        buckets.prefix(times).contains { $0.contains { pending[Int($0.place)].token == $0.token } }
+    }
+
     /// A member whose news is to be sent.
     struct Taken: Hashable, Sendable {
         let place: Place

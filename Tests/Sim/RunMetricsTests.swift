@@ -35,6 +35,24 @@ import Testing
         #expect(metrics.detection.count == 1)
     }
 
+    @Test("metrics: a crash is known when 99 in 100 of those that have run since have declared it")
+    func knownDown() {
+        var witnesses = CrashWitnesses()
+        witnesses.crashed(0, at: at(1_000), counts: true, others: (0..<202).map { (1...200).contains($0) })
+        // One that came later, and one that says it twice.
+        for observer in [201, 1] + Array(1...197) { witnesses.declared(0, by: observer, at: at(2_000)) }
+        #expect(witnesses.times.count == 0)
+        witnesses.declared(0, by: 198, at: at(5_000))
+        witnesses.declared(0, by: 199, at: at(9_000))
+        #expect(witnesses.times.count == 1 && (3_900...4_100).contains(witnesses.times.maximumMilliseconds))
+        // Who dies is not waited for.
+        witnesses.crashed(1, at: at(10_000), counts: true, others: [false, false, true, true])
+        witnesses.crashed(2, at: at(11_000), counts: false, others: [false, false, false, true])
+        witnesses.declared(1, by: 3, at: at(12_000))
+        witnesses.declared(2, by: 3, at: at(13_000))
+        #expect(witnesses.times.count == 2)
+    }
+
     @Test("metrics: a wait for others that ends without enough of them is no confirmation")
     func confirmation() {
         var metrics = RunMetrics(nodes: 4)

@@ -2,7 +2,7 @@
 """Runs the scenarios of scenarios/scale, sweeps the size of a cluster, compares light nodes with real ones, and writes results/scale.md.
 
 With scenarios, which are run whatever they need, or with --set, it only prints what the files showed. Fails when a check does not hold,
-when traces differ, or when light nodes do not agree with real ones.
+when traces differ, when the traffic of a node grows with the cluster, or when light nodes do not agree with real ones.
 """
 
 import argparse
@@ -11,6 +11,7 @@ import pathlib
 import re
 import sys
 
+from membership import Detection, Endurance, Return, Traffic
 from page import Agreement, Library, Sweep
 from simulations import ROOT, Needs, Simulator
 
@@ -21,6 +22,7 @@ def options() -> argparse.Namespace:
     parser.add_argument("--runs", type=int, default=2, help="runs of each scenario")
     parser.add_argument("--set", action="append", default=[], help="path=value, as of `patina sim run`")
     parser.add_argument("--largest", type=int, default=2_000, help="the most nodes of the sweep, which ends at 10,000")
+    parser.add_argument("--hours", type=int, default=24, help="simulated hours in which nobody may be declared down")
     parser.add_argument("--memory", type=float, default=8, help="GiB for all runs at a time; what needs more alone is left out")
     parser.add_argument("--minutes", type=float, default=15, help="what needs longer is left out")
     parser.add_argument("--jobs", type=int, default=2, help="runs at a time")
@@ -54,7 +56,10 @@ def main() -> None:
         failures = library.failures()
     else:
         sweep = Sweep(simulator, parsed.sweep, parsed.largest)
-        parts: list[Sweep | Library | Agreement] = [sweep, library, Agreement(simulator)]
+        parts: list[Sweep | Traffic | Detection | Return | Endurance | Library | Agreement] = [
+            sweep, Traffic(sweep), Detection(simulator), Return(simulator), Endurance(simulator, parsed.hours), library,
+            Agreement(simulator),
+        ]
         simulator.perform([run for part in parts for run in part.runs])
         lines = [
             "# Large clusters, simulated", "",

@@ -15,7 +15,9 @@ package enum ReportMetrics {
         "network.sessions", "transactions.waiting", "tables.merged_while_paused",
     ])
 
-    package static let distributions = [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp, detection]
+    package static let distributions = [
+        propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp, detection, knownDown,
+    ]
 
     private static let propagation = DistributionDefinition<RunMetrics>(
         "propagation", "a write is acknowledged … it is visible at another node; once for each that was up then",
@@ -48,13 +50,17 @@ package enum ReportMetrics {
         "a crash … another node declares the crashed one down; once for each that has run since, and heard it in the 10 s before",
         [.count, .p50, .p99]
     ) { $0.detection }
+    private static let knownDown = DistributionDefinition<RunMetrics>(
+        "membership.known_down", "a crash … 99 in 100 of the nodes that have run since have declared it; once for each crash",
+        [.count, .p50, .p99]
+    ) { $0.witnesses.times }
 
     private static let latencies: [MetricDefinition<RunMetrics>] =
         [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp].flatMap(\.metrics) + [
             MetricDefinition("catch_up.unfinished", "heals and restarts that the cluster had not recovered from at the end") {
                 Double($0.catchUpsUnfinished)
             }
-        ] + detection.metrics + [
+        ] + [detection, knownDown].flatMap(\.metrics) + [
             MetricDefinition("membership.down_declarations", "times that a node declared another one down, rightly or not") {
                 Double($0.downDeclarations)
             }

@@ -47,6 +47,7 @@ package struct RunMetrics {
     package var catchUp = Histogram()
     package var catchUpsUnfinished: UInt64 = 0
     package private(set) var detection = Histogram()
+    package var witnesses = CrashWitnesses()
     package private(set) var confirmation = Histogram()
 
     /// For each node, by version, when it was acknowledged, and how many others have applied it. Looked up by key only: numbers may jump.

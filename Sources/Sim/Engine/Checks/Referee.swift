@@ -21,7 +21,7 @@ package final class Referee {
     /// Faults that are active at present, and when the last one ended.
     private var activeFaults = 0
     private var lastFaultEnd = Instant(nanoseconds: -1)
-    /// Nodes that are up; only counted.
+    /// Nodes that are up; only counted and looked up.
     private var live: Set<Int> = []
     /// Heals and restarts that the cluster has not recovered from yet.
     var catchUps: [GoalTracker] = []
@@ -53,6 +53,7 @@ package final class Referee {
     package func started<Cluster: ClusterView>(_ node: Cluster.Observed, in cluster: Cluster) {
         recorder?.changed(node.index, to: .up, at: max(cluster.now, .zero))
         live.insert(node.index)
+        metrics.witnesses.started(node.index)
         speaks(node)
         // Who starts for the first time has something to catch up with only where others have written.
         if node.life > 1 || metrics.versionsAcknowledged > 0 { catchUpBegins(in: cluster) }
@@ -66,6 +67,7 @@ package final class Referee {
         live.remove(node)
         let isMissed = isStill || lastHindered >= .zero && lastHindered > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
+        metrics.witnesses.crashed(node, at: now, counts: !isMissed, others: (0..<scenario.topology.nodes).map(live.contains))
         recorder?.changed(node, to: .down, at: now)
     }
 
@@ -243,6 +245,7 @@ package final class Referee {
         guard let index = cluster.node(of: record.actor) else { return }
         let target = cluster.observed[index]
         guard target.isUp else {
+            metrics.witnesses.declared(index, by: observer.index, at: now)
             // Whoever did not hear it before the crash began to miss it earlier.
             guard let crash = metrics.crash(of: index),
                 cluster.wasWhole(between: index, and: observer.index, since: crash - Self.aftermath)

@@ -60,7 +60,7 @@ extension Membership {
     private func isRumour(about actor: ActorID, now: Instant) -> Bool {
         if configuration.mutants.contains(.rumourBelieved) { return false }
         guard let suspicion = suspicions[actor] else { return true }
-        return now - suspicion.started < suspicionTime(confirmations: configuration.confirmations) / 2
+        return now - suspicion.started < suspicionTime(confirmations: configuration.confirmations) * suspicion.stretch / 2
     }
 
     /// Makes a claim what this node believes. It must be about another member, and win over what is known in `place`; nil when the

@@ -51,6 +51,11 @@ extension Membership {
         if chaos.point(.probeSkipped) { return }
         defer { probeSuspect(now: now, period: period, into: &outputs) }
         if wanted > 1, let witness = witness(except: failed) { probe(witness, now: now, period: period, into: &outputs) }
+        if let actor = pace.retry.take(), let place = members.place(of: actor), members[place].state.isPresent,
+            !probes.contains(where: { $0.target.actor == actor })
+        {
+            probe(place, now: now, period: period, into: &outputs)
+        }
         // Whoever was drawn already counts as well, so that this ends.
         for _ in probesSent..<max(wanted, probesSent) {
             guard let place = probeOrder.next(using: &probeRandom) else { return }
@@ -118,6 +123,9 @@ extension Membership {
         if isLarge, waiting.deadline - now < configuration.probePeriod / 4 {
             // This node is so late that the other ways have no time. One lost datagram must not make a suspect.
             probes.remove(at: index)
+            // Once more, in a longer period: or nodes that are always late would find no crash.
+            adjustDoubt(by: 1)
+            pace.retry = target.actor
             return
         }
         // A dozen probe a suspect at the same time. If it is merely slow, every ping keeps it longer from objecting.

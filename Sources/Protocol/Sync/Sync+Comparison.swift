@@ -70,6 +70,8 @@ extension Sync {
         var writer = ByteWriter()
         SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
         own[index].state = .comparing(width: width, isLast: true)
+        // Nothing is heard while it travels.
+        own[index].heardAt = own[index].heardAt + configuration.sessionTimeout * (failed / Sketch.widthLimit)
         write(writer, to: own[index].id, into: &outputs)
     }
 

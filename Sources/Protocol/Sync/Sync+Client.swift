@@ -125,7 +125,9 @@ extension Sync {
     /// Something has come that the store has not been given, or not noted as given.
     @inline(__always) var keepsBack: Bool { !catchUp.isEmpty || !released.isEmpty }
 
-    /// True when a session could ask on, or finish, if the queue before the store has room. Asked after each event: a call would copy `Sync`.
+    /// True when a session could ask on, or finish, if the queue before the store has room.
+    ///
+    /// Asked after each event: a call would copy `Sync`.
     @inline(__always) var isHolding: Bool {
         keepsBack
             || own.contains { session in

@@ -32,7 +32,7 @@ extension ActorID {
     }
 }
 
-// `Set` and `Dictionary` ask for `_rawHashValue`, whose default is SipHash: a fifth of what a chunk costs a node. These keys are random
+// `Set` and `Dictionary` ask for `_rawHashValue`, whose default is SipHash, several times for each chunk. These keys are random
 // bytes or digests already, and those that are kept come from members. A member could choose names of chunks that collide whatever the
 // seed, so every set of those needs a bound.
 

@@ -94,7 +94,7 @@ extension Sync {
             guard giver == server else {
                 taker.tried.append(giver)
                 taker.detour = (giver, now + configuration.sessionTimeout)
-                memberUp(giver, now: now, into: &outputs)
+                visit(giver, now: now, into: &outputs)
                 return false
             }
         }
@@ -256,7 +256,7 @@ extension Sync {
                 outputs.append(.copyNews(.abandoned(reason: result.failure)))
             }
             // For the tail, or for everything.
-            memberUp(giver.actor, now: now, into: &outputs)
+            visit(giver.actor, now: now, into: &outputs)
         case .dropTaken: break
         case .estimate, .make, .read, .dropMade: giverAnswered(result, purpose, now: now, into: &outputs)
         }

@@ -12,7 +12,7 @@ extension Node {
     mutating func membersChanged(_ notice: Notice, now: Instant, into effects: inout Effects) {
         switch notice {
         case .memberUp(let record):
-            sync.memberUp(record.actor, now: now, into: &syncOutputs)
+            sync.memberUp(record.actor, among: membership.members.count, now: now, into: &syncOutputs)
             sync.absent.memberSpoke(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
             // Without the first one a crash would leave nobody to go back to.

@@ -20,12 +20,9 @@ public struct Sync: ~Copyable {
         case request(SessionID)
     }
 
+    /// What happens often and needs no context is told by a call: `heard`, `memberUp`, `ledgerChanged`.
     enum Event {
         case started
-        case digestHeard(Fingerprint, from: ActorID)
-        case memberUp(ActorID)
-        /// Our own ledger changed; the context has the new one.
-        case ledgerChanged
         /// The store could not write what it was given.
         case storeFailed
         /// The store may take what did not fit its schema.
@@ -144,12 +141,6 @@ public struct Sync: ~Copyable {
         case .started:
             audit.start(now: now)
             plan(at: now + jittered(configuration.minimumInterval), into: &outputs)
-        case .digestHeard(let digest, let peer):
-            heard(digest, from: peer, now: now, into: &outputs)
-        case .memberUp(let peer):
-            memberUp(peer, now: now, into: &outputs)
-        case .ledgerChanged:
-            ledgerChanged(to: context.ledger.fingerprint, now: now, into: &outputs)
         case .storeFailed:
             storeFailed(now: now, into: &outputs)
         case .schemaChanged:
@@ -218,7 +209,17 @@ public struct Sync: ~Copyable {
         outputs.append(.schedule(.period, at: instant))
     }
 
-    mutating func memberUp(_ peer: ActorID, now: Instant, into outputs: inout [Output]) {
+    /// A member that comes up may have what nobody else has. If all of a large cluster asked it, it would have to refuse nearly all, and a
+    /// slow one would be declared down under them, each time that it comes back. So a few ask, and the others hear of it by digests.
+    mutating func memberUp(_ peer: ActorID, among members: Int, now: Instant, into outputs: inout [Output]) {
+        if members <= Membership.smallCluster || random.below(members) < Self.visitors { visit(peer, now: now, into: &outputs) }
+    }
+
+    /// About so many members of a large cluster open a session with one that has come up.
+    static let visitors = 8
+
+    /// The next round goes to `peer`, unless another is known to have something.
+    mutating func visit(_ peer: ActorID, now: Instant, into outputs: inout [Output]) {
         round.newcomer = peer
         plan(at: max(now + settleTime, earliestRound), into: &outputs)
     }

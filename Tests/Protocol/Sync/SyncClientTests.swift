@@ -92,6 +92,19 @@ import Testing
         #expect(harness.opened.map(\.to) == [Sample.address(3)])
     }
 
+    @Test("sync: in a large cluster a member that came up is greeted by a few, however many there are", arguments: [50, 1_000])
+    func fewVisitors(members: Int) {
+        var visitors = 0
+        let rounds = 4
+        for seed in 0..<rounds * members {
+            var sync = Sync(configuration: Sample.configuration(0), fingerprint: theirs, random: Random(seed: UInt64(seed)))
+            var outputs: [Sync.Output] = []
+            sync.memberUp(Sample.actor(3), among: members, now: .zero, into: &outputs)
+            visitors += outputs.count
+        }
+        #expect((rounds * Sync.visitors / 2...rounds * Sync.visitors * 2).contains(visitors))
+    }
+
     @Test("sync: a stale timer opens nothing")
     func staleTimer() {
         let harness = SyncHarness()

@@ -24,6 +24,23 @@ final class SyncHarness {
         sync.checkInvariants()
     }
 
+    /// What the node tells by a call.
+    enum Call {
+        case digestHeard(Fingerprint, from: ActorID)
+        case memberUp(ActorID)
+        case ledgerChanged
+    }
+
+    func handle(_ call: Call) {
+        outputs = []
+        switch call {
+        case .digestHeard(let digest, let peer): sync.heard(digest, from: peer, now: now, into: &outputs)
+        case .memberUp(let peer): sync.memberUp(peer, among: context.members.count, now: now, into: &outputs)
+        case .ledgerChanged: sync.ledgerChanged(to: context.ledger.fingerprint, now: now, into: &outputs)
+        }
+        sync.checkInvariants()
+    }
+
     /// As the node does when the store has answered.
     func apply(_ change: LedgerChange) { sync.apply(change, to: &context.ledger) }
 

@@ -5,7 +5,7 @@ extension QUICConnection {
     /// What is known of whether a connection still serves anybody. The endpoint looks at it once a second.
     struct Care {
         /// Since the last look, packets of this connection have come.
-        var hasHeard = true
+        private(set) var hasHeard = true
         /// Since the last look, the peer has acknowledged something that was sent on a stream.
         var hasProgress = false
         /// Looks in a row at which nothing had come, and at which nothing was acknowledged although something waited for that.
@@ -13,10 +13,15 @@ extension QUICConnection {
         private(set) var stuckLooks = 0
         /// The member at the other end is suspected to be gone.
         var isDoubted = false
+        /// Something was given to it to send since a packet came last. The silence of one that is not used says nothing, and a whole
+        /// cluster would dial a suspect for it.
+        var isInUse = false
         /// A new connection is being made in its place.
         var isBeingReplaced = false
 
         private static let patience = 3
+
+        mutating func hear() { (hasHeard, isInUse) = (true, false) }
 
         mutating func look(isUnanswered: Bool) {
             silentLooks = hasHeard ? 0 : silentLooks + 1
@@ -28,7 +33,7 @@ extension QUICConnection {
         /// True when a new connection may do better. The path may have begun to drop large packets, which a new one finds out, while the
         /// library never makes its packets smaller; the peer may have been started again and know nothing of this one.
         var isFailing: Bool {
-            (stuckLooks >= Self.patience && !hasProgress) || (isDoubted && silentLooks >= 1 && !hasHeard)
+            (stuckLooks >= Self.patience && !hasProgress) || (isDoubted && isInUse && silentLooks >= 1 && !hasHeard)
         }
     }
 }
@@ -90,8 +95,8 @@ extension QUICEndpoint {
         }
     }
 
-    /// The member at `address` does not answer. If nothing comes over its connections either, new ones are made: it may have been started
-    /// again and know nothing of them.
+    /// The member at `address` does not answer. If what is sent over its connections gets no answer either, new ones are made: it may have
+    /// been started again and know nothing of them.
     func renewConnections(to address: Address) {
         loop.preconditionCurrent()
         guard !isClosing, let peer = peers[address] else { return }

@@ -49,7 +49,7 @@ extension QUICEndpoint {
         case .open(let connection):
             // Migration is off: a connection's packets come from where it was made.
             guard connection.remote == remote, connection.path.socket === socket else { return ignore() }
-            connection.care.hasHeard = true
+            connection.care.hear()
             read(packet, by: connection)
         case .closed(let rest):
             guard rest.remote == remote, let answer = rest.answer() else { return ignore() }

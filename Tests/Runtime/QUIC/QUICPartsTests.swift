@@ -67,6 +67,18 @@ import Testing
         #expect(buffer.unacknowledged == 0 && buffer.unsent == 0 && unsent().isEmpty)
     }
 
+    @Test("care: the silence of a suspect counts only over a connection that is used")
+    func doubt() {
+        var care = QUICConnection.Care()
+        for _ in 0..<3 { care.look(isUnanswered: false) }
+        care.isDoubted = true
+        #expect(!care.isFailing)
+        care.isInUse = true
+        #expect(care.isFailing)
+        care.hear()
+        #expect(!care.isFailing)
+    }
+
     @Test("closed connection: answers the first, second, fourth and eighth late packet")
     func lateAnswers() {
         let closed = ClosedConnection(remote: Address(ipv4: 1, port: 1), packet: [9])

@@ -90,7 +90,8 @@ extension Broadcast {
     private static let lossesLimit = 16
 
     /// A member that was started again knows nothing of the old connection, and the first message shows that. A leaf of the regional
-    /// trees gives no receipt, so it is told what there was.
+    /// trees gives no receipt, so it is told what there was. Only members of this region are leaves here: were all told, the whole world
+    /// would dial one that has closed its connections.
     mutating func peerLost(_ peer: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         guard !hasLeft else { return }
         if let member = contacts.lost(peer) { greet(member, now: now, into: &outputs) }
@@ -98,7 +99,10 @@ extension Broadcast {
         guard isRegional(among: context.members.count), losses.count < Self.lossesLimit else { return }
         losses.count += 1
         let ids = cache.names(since: now - Self.inFlight, limit: limits.announcedChunks)
-        if !ids.isEmpty, context.members.contains(where: { $0.address == peer }) { announce(ids.sorted(), to: [peer], into: &outputs) }
+        guard !ids.isEmpty else { return }
+        refreshMap(context)
+        guard map.local.contains(where: { context.members[$0].record.address == peer }) else { return }
+        announce(ids.sorted(), to: [peer], into: &outputs)
     }
 
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {

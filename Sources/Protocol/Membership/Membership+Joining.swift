@@ -5,6 +5,7 @@ extension Membership {
         phase = .running
         life += 1
         startedAt = now
+        searches = 0
         probes.removeAll()
         firstInformant = nil
         isGossipScheduled = false
@@ -52,11 +53,12 @@ extension Membership {
     mutating func announce(now: Instant, into outputs: inout [Output]) {
         var addresses: [Address] = []
         let isAlone = members.count == 1
-        sample(bootstrap, isAlone ? configuration.joinFanout : 1, into: &addresses)
+        let count = isAlone ? configuration.joinFanout : isTurnToSearch() ? 1 : 0
+        sample(bootstrap, count, into: &addresses)
         // The bootstrap addresses get the first chance: they are what the operator says today.
         if !isAlone || joinAttempts > 0 || bootstrap.isEmpty {
             dropFoundMembers()
-            sample(known.map(\.address), isAlone ? configuration.joinFanout : 1, into: &addresses)
+            sample(known.map(\.address), count, into: &addresses)
         }
         if let place = gossipRandom.element(of: members.departed), members[place].state == .down, isTurnToAnnounce() {
             let address = members[place].record.address
@@ -72,6 +74,13 @@ extension Membership {
     /// which a member that was only slow never gets up again. About `announcers` do, for each that is gone.
     private mutating func isTurnToAnnounce() -> Bool {
         !isLarge || gossipRandom.below(members.count) < Self.announcers * members.departed.count
+    }
+
+    /// The same holds for the addresses that all were given, or remember. But this node may be the only one that was given an address, so
+    /// the pauses grow with the time for which it has tried.
+    private mutating func isTurnToSearch() -> Bool {
+        searches += 1
+        return !isLarge || searches <= Self.announcers || gossipRandom.below(min(searches, members.count)) < Self.announcers
     }
 
     private static let announcers = 8

@@ -125,6 +125,8 @@ public struct Membership: ~Copyable {
     var joinAttempts = 0
     /// How often their pauses were cut short.
     var hastenings: UInt64 = 0
+    /// Periods of announcements in company since the start, or a new bootstrap address.
+    var searches = 0
     var startedAt = Instant.zero
     /// Who has just announced itself with the address of another member, and from where.
     var misplaced: (source: Address, notice: AddressNotice)?
@@ -206,6 +208,7 @@ public struct Membership: ~Copyable {
         case .messageReceived(let bytes, let source):
             receive(bytes, from: source, reliably: true, now: now, into: &outputs)
         case .bootstrapResolved(let addresses):
+            if !Set(addresses).isSubset(of: bootstrap) { searches = 0 }
             bootstrap = addresses
             if phase == .running, members.count == 1 { announce(now: now, into: &outputs) }
         case .deadlinePassed(let timer):

@@ -97,6 +97,10 @@ import Testing
         net.isLost = { $0.to == 27 }
         #expect(slowest(net.write(at: 24)) == nil)
         net.isLost = { _ in false }
+        // Not by one of another region, whose leaf it never is.
+        let before = net.sent.count
+        net.handle(.peerLost(Sample.address(27)), at: 25)
+        #expect(net.sent[before...].allSatisfy { $0.head != nil }, "it may greet, and announces nothing")
         net.handle(.peerLost(Sample.address(27)), at: 24)
         net.run()
         #expect(net.hosts[27].arrivals.count == 1)

@@ -87,6 +87,21 @@ import Testing
         #expect(bench.machine.identity.incarnation == 1)
     }
 
+    @Test("announcements: a large cluster calls a silent bootstrap address ever more seldom, and a new one at once")
+    func searches() {
+        let bench = bench()
+        func calls(to number: UInt64, in periods: Int) -> Int {
+            let address = Bench.record(number).address
+            bench.handle(.bootstrapResolved([address]))
+            return (0..<periods).count { _ in
+                bench.fire(.announce(life: bench.machine.announceLife), after: .seconds(8)).packets.contains { $0.address == address }
+            }
+        }
+        #expect(calls(to: 900, in: 8) == 8)
+        #expect((20...100).contains(calls(to: 900, in: 200)))
+        #expect(calls(to: 901, in: 8) == 8)
+    }
+
     @Test("suspicion: in a large cluster one timer serves all, and each ends at its own time")
     func oneTimer() throws {
         let bench = bench()

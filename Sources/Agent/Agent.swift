@@ -138,6 +138,7 @@ public struct Agent: Sendable {
         doors.configuration.afterwards { templates.lookAgain() }
         reloader.begin { [logger] in await doors.reload(logger) }
         announce(doors.addresses, node.actor, notifier)
+        MappedCode.letGo()
         let failure = await failure(of: node, until: end, notifier)
         reloader.end()
         ending()

@@ -52,6 +52,13 @@ static inline void patina_bound_memory_pools(int count, int large) {
 #endif
 }
 
+// Has malloc() take back pieces of up to 160 bytes, the most that it can, without the lock of their pool.
+static inline void patina_free_small_pieces_unlocked(void) {
+#ifdef M_MXFAST
+    mallopt(M_MXFAST, 20 * sizeof(size_t));
+#endif
+}
+
 // sched_getattr(2) and sched_setattr(2), for which glibc has no functions before 2.41. `words`: the six of `struct sched_attr`.
 static inline long patina_get_scheduling(pid_t thread, uint64_t *words) { return syscall(SYS_sched_getattr, thread, words, 48, 0); }
 static inline long patina_set_scheduling(pid_t thread, uint64_t *words) { return syscall(SYS_sched_setattr, thread, words, 0); }

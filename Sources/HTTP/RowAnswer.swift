@@ -30,7 +30,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
         self.exchange = exchange
         self.batchBytes = batchBytes
         self.limit = limit
-        lines = RowWriter(capacity: 256)
+        lines = RowWriter()
         lines.blobs = blobs
     }
 

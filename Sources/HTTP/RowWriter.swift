@@ -4,18 +4,16 @@ import PatinaStore
 /// Writes rows as lines of JSON, `{"row":[7,[1,"x"]]}`, into memory of its own. A long answer spends much of its time here: digits and text
 /// are written a word at a time, through a pointer that stays in a register.
 struct RowWriter: ~Copyable {
-    private var memory: UnsafeMutableRawPointer
-    private var capacity: Int
+    /// Points nowhere until something is written: the thread that writes takes the memory, which costs no lock to give back.
+    private var memory = UnsafeMutableRawPointer(bitPattern: 8).unsafelyUnwrapped
+    private var capacity = 0
     /// Bytes that were written and not taken.
     private(set) var count = 0
     var blobs = BlobForm.numbers
 
-    init(capacity: Int) {
-        self.capacity = max(capacity, 256)
-        memory = .allocate(byteCount: max(capacity, 256), alignment: 8)
-    }
+    init() {}
 
-    deinit { memory.deallocate() }
+    deinit { if capacity > 0 { memory.deallocate() } }
 
     /// What was written, which is forgotten here.
     mutating func take() -> [UInt8] {
@@ -98,11 +96,13 @@ struct RowWriter: ~Copyable {
 
     @inline(never)
     private mutating func grow(by bytes: Int) {
-        capacity = max(2 * capacity, count + bytes)
-        let larger = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 8)
-        larger.copyMemory(from: memory, byteCount: count)
-        memory.deallocate()
-        memory = larger
+        let wanted = max(2 * capacity, count + bytes, 256)
+        let larger = UnsafeMutableRawPointer.allocate(byteCount: wanted, alignment: 8)
+        if capacity > 0 {
+            larger.copyMemory(from: memory, byteCount: count)
+            memory.deallocate()
+        }
+        (memory, capacity) = (larger, wanted)
     }
 }
 

@@ -27,7 +27,7 @@ import Testing
     @Test("row writer: rows are those of the JSON writer (seed)", arguments: 0..<20 as Range<UInt64>)
     func rows(seed: UInt64) {
         var random = Random(seed: seed)
-        var writer = RowWriter(capacity: 0)
+        var writer = RowWriter()
         var expected = JSONWriter()
         for number in 1...200 as ClosedRange<Int64> {
             let row = (0..<random.below(5)).map { _ in Self.value(&random) }
@@ -47,7 +47,7 @@ import Testing
         "row writer: each byte is seen in each place of a text, however the words of eight fall",
         arguments: [1, 2, 3, 4, 5, 7, 8, 9, 16, 17])
     func places(length: Int) {
-        var writer = RowWriter(capacity: 0)
+        var writer = RowWriter()
         var expected = JSONWriter()
         for place in 0..<length {
             for byte in UInt8.min ... .max {
@@ -65,7 +65,7 @@ import Testing
     func digits() {
         let powers = Array(sequence(first: 1 as Int64) { $0 <= .max / 10 ? $0 * 10 : nil })
         let numbers = powers.flatMap { [$0 - 1, $0, $0 + 1, -$0] } + (0..<10_000 as Range<Int64>).map { $0 * 10_000 + 9_999 - $0 }
-        var writer = RowWriter(capacity: 0)
+        var writer = RowWriter()
         for number in numbers { withCells([.integer(number)], []) { writer.append(row: $0, number: number) } }
         let lines = String(decoding: writer.take(), as: UTF8.self).split(separator: "\n")
         #expect(lines.count == numbers.count)
@@ -77,7 +77,7 @@ import Testing
         for length in 0...300 {
             let text = Value.text(Array(repeating: UInt8(ascii: "x"), count: length))
             let row = [text, .integer(.min), .null, .real(0.5), .integer(.min), .integer(1)]
-            var writer = RowWriter(capacity: 0)
+            var writer = RowWriter()
             var expected = JSONWriter()
             for _ in 0..<2 {
                 withCells(row[...], []) { writer.append(row: $0, number: .min) }

@@ -26,9 +26,10 @@ public struct AvailableMemory: Hashable, Sendable {
     }
 
     /// Makes this process thrifty where there is less than 1 GiB: all threads share two pools of memory, and what one has freed others can
-    /// take, or the system, where it was large or memory gets scarce (`FreedMemory`). To be called once, before most threads are started.
+    /// take, or the system, where it was large or memory gets scarce (`FreedMemory`). Where there is more, it becomes cheaper
+    /// to free on one thread what another has taken, as requests do. To be called once, before most threads are started.
     public func economise() {
-        guard bytes < 1 << 30 else { return }
+        guard bytes < 1 << 30 else { return patina_free_small_pieces_unlocked() }
         patina_bound_memory_pools(2, 1 << 20)
         FreedMemory.lookAfter(available: bytes)
     }

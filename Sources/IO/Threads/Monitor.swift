@@ -19,7 +19,12 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         condition = .allocate(capacity: 1)
         mutex.initialize(to: pthread_mutex_t())
         condition.initialize(to: pthread_cond_t())
-        Self.check(pthread_mutex_init(mutex, nil), "pthread_mutex_init")
+        // The lock is free again sooner than a thread could fall asleep, so it is tried for a moment first.
+        var kind = pthread_mutexattr_t()
+        Self.check(pthread_mutexattr_init(&kind), "pthread_mutexattr_init")
+        Self.check(pthread_mutexattr_settype(&kind, Int32(PTHREAD_MUTEX_ADAPTIVE_NP)), "pthread_mutexattr_settype")
+        Self.check(pthread_mutex_init(mutex, &kind), "pthread_mutex_init")
+        pthread_mutexattr_destroy(&kind)
         // Deadlines are monotonic: a step of the wall clock must not end or prolong a wait.
         var attributes = pthread_condattr_t()
         Self.check(pthread_condattr_init(&attributes), "pthread_condattr_init")

@@ -52,7 +52,7 @@ static inline void patina_bound_memory_pools(int count, int large) {
 #endif
 }
 
-// Has malloc() take back pieces of up to 160 bytes, the most that it can, without the lock of their pool.
+// Has malloc() take back pieces of up to 152 bytes, in place of 120, without the lock of their pool.
 static inline void patina_free_small_pieces_unlocked(void) {
 #ifdef M_MXFAST
     mallopt(M_MXFAST, 20 * sizeof(size_t));

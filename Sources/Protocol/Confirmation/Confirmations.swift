@@ -1,6 +1,6 @@
 /// Finds out which members have a version of this node on their disks, and tells others the same of theirs.
 ///
-/// The question goes to the nearest members first, and to more after each pause. Who lacks the version remembers the question and answers
+/// The question goes to the nearest members first, and to all after a pause. Who lacks the version remembers the question and answers
 /// once its store has it. Both are records of broadcast messages, so the answer to a question that was sent with the change itself comes
 /// after one round trip. Who does not answer may be one that this node does not hear: others are asked to put the question to it
 /// (`Errands`).
@@ -17,8 +17,6 @@ struct Confirmations: Sendable {
         static let longestPause: Duration = .seconds(8)
         /// Members that are asked at first, at least.
         static let firstAsked = 8
-        /// So many times as many are asked after each pause. The answers of a large cluster would drown a writer that is merely slow.
-        static let widening = 8
     }
 
     struct Peer: Sendable {
@@ -195,8 +193,7 @@ struct Confirmations: Sendable {
                 tell(waits.remove(at: index), into: &effects)
             } else if waits[index].next <= now {
                 var wait = waits[index]
-                let count = min(wait.peers.count, Bounds.widening * max(wait.asked, Bounds.firstAsked))
-                ask(&wait, upTo: count, isRepeated: true, into: &effects)
+                ask(&wait, upTo: wait.peers.count, isRepeated: true, into: &effects)
                 waits[index] = wait
                 waits[index].pause = min(waits[index].pause * 2, Bounds.longestPause)
                 waits[index].next = now + waits[index].pause

@@ -53,19 +53,20 @@ extension Membership {
     mutating func announce(now: Instant, into outputs: inout [Output]) {
         var addresses: [Address] = []
         let isAlone = members.count == 1
-        let count = isAlone ? configuration.joinFanout : isTurnToSearch() ? 1 : 0
+        let count = isAlone ? configuration.joinFanout : 1
         sample(bootstrap, count, into: &addresses)
         // The bootstrap addresses get the first chance: they are what the operator says today.
         if !isAlone || joinAttempts > 0 || bootstrap.isEmpty {
             dropFoundMembers()
             sample(known.map(\.address), count, into: &addresses)
         }
+        addresses.removeAll { isPresent($0) }
+        if !isAlone, !addresses.isEmpty, !isTurnToSearch() { addresses = [] }
         if let place = gossipRandom.element(of: members.departed), members[place].state == .down, isTurnToAnnounce() {
             let address = members[place].record.address
-            if !addresses.contains(address) { addresses.append(address) }
+            if !addresses.contains(address), !isPresent(address) { addresses.append(address) }
         }
-        let me = identity.record.address
-        for address in addresses where address != me && !isPresent(address) {
+        for address in addresses where address != identity.record.address {
             send(.announce, to: address, introducing: true, into: &outputs)
         }
     }
@@ -77,7 +78,7 @@ extension Membership {
     }
 
     /// The same holds for the addresses that all were given, or remember. But this node may be the only one that was given an address, so
-    /// the pauses grow with the time for which it has tried.
+    /// the pauses grow only with its tries.
     private mutating func isTurnToSearch() -> Bool {
         searches += 1
         return !isLarge || searches <= Self.announcers || gossipRandom.below(min(searches, members.count)) < Self.announcers

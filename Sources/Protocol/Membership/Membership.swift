@@ -125,7 +125,7 @@ public struct Membership: ~Copyable {
     var joinAttempts = 0
     /// How often their pauses were cut short.
     var hastenings: UInt64 = 0
-    /// Periods of announcements in company since the start, or a new bootstrap address.
+    /// How often a silent address was drawn in company, since the start or a new bootstrap address.
     var searches = 0
     var startedAt = Instant.zero
     /// Who has just announced itself with the address of another member, and from where.

@@ -89,17 +89,6 @@ import Testing
         #expect(asker.told == nil, "told once")
     }
 
-    @Test("confirmations: of a large cluster more are asked after each pause, and in the end all")
-    func widening() {
-        var asker = Asker()
-        asker.ask(.atLeast(1), among: members(1...90))
-        // The nearest have the highest numbers.
-        asker.wait(until: .seconds(1))
-        #expect(asker.asked.first == 27)
-        asker.wait(until: .seconds(3))
-        #expect(asker.asked.first == 1)
-    }
-
     @Test("confirmations: the nearest are asked first, and all after a pause")
     func nearestFirst() {
         var asker = Asker()

@@ -90,15 +90,17 @@ import Testing
     @Test("announcements: a large cluster calls a silent bootstrap address ever more seldom, and a new one at once")
     func searches() {
         let bench = bench()
-        func calls(to number: UInt64, in periods: Int) -> Int {
+        func calls(to number: UInt64, beside present: UInt64 = 0, in periods: Int) -> Int {
             let address = Bench.record(number).address
-            bench.handle(.bootstrapResolved([address]))
+            bench.handle(.bootstrapResolved([address] + (0..<present).map { Bench.record($0 + 1).address }))
             return (0..<periods).count { _ in
                 bench.fire(.announce(life: bench.machine.announceLife), after: .seconds(8)).packets.contains { $0.address == address }
             }
         }
-        #expect(calls(to: 900, in: 8) == 8)
-        #expect((20...100).contains(calls(to: 900, in: 200)))
+        // That of a member costs no tries.
+        #expect(calls(to: 900, beside: 19, in: 100) > 0 && bench.machine.searches < 20)
+        #expect(calls(to: 902, in: 8) == 8)
+        #expect((20...100).contains(calls(to: 902, in: 200)))
         #expect(calls(to: 901, in: 8) == 8)
     }
 

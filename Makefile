@@ -124,7 +124,7 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 	@scripts/install-dependencies.sh iproute2 openssl socat sqlite3-tools
 	python3 scripts/callers/run.py --patina $(RELEASE) $(if $(ARCHIVE),--archive "$(ARCHIVE)") $(OPTIONS) $(ONLY)
 
-test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (up to 8 GiB; OPTIONS="--help")
+test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (over an hour; the largest takes 18 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
 .PHONY: measure-why

@@ -80,12 +80,12 @@ def send_large_body(agent, megabytes, chunked):
 def test_large_body(workspace):
     """A body of 300 MB is refused with 413, announced or not, without filling the memory, and the agent serves on."""
     (agent,) = workspace.cluster(1)
-    before = agent.resident_bytes()
+    before = agent.resident_bytes("RssAnon")
     peak, stop = [before], threading.Event()
 
     def watch():
         while not stop.is_set():
-            peak.append(agent.resident_bytes())
+            peak.append(agent.resident_bytes("RssAnon"))
             time.sleep(0.05)
 
     watcher = threading.Thread(target=watch, daemon=True)

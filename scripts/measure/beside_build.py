@@ -16,12 +16,16 @@ LOADS = {
 
 def main():
     parsed = arguments(
-        __doc__, previous=("", "the executable to compare with"), seconds=(2, "seconds of each measurement"), rounds=(4, "how often each is made"))
+        __doc__, previous=("", "the executable to compare with"), seconds=(1, "seconds of each measurement"), rounds=(12, "how often each is made"))
     workspaces = [Workspace(path) for path in (parsed.previous, parsed.patina)]
     seen, key = {}, 1_000_000
     try:
         agents = [workspace.cluster(1)[0] for workspace in workspaces]
         for agent in agents:
+            # Their defaults may differ.
+            agent.terminate()
+            agent.configuration.write_text(agent.configuration.read_text().replace("[api]", 'synchronous = "normal"\n[api]'))
+            agent.start()
             for first in range(1, ROWS, 1000):
                 rows = [["INSERT INTO rows (id, node, payload) VALUES (?, ?, ?)", [row, "node-1", "x" * 20]] for row in range(first, first + 1000)]
                 post(agent.api_port, "/v1/transactions", json.dumps(rows).encode())
@@ -41,7 +45,7 @@ def main():
             workspace.close()
     print(f"Measured on {machine()}.\n")
     print_fragment(
-        "Two builds", f"Medians of {parsed.rounds} rounds of {parsed.seconds} s; ratios are medians of the rounds' ratios.", ["load", "before", "now", "ratio"],
+        "Two builds", f"Medians of {parsed.rounds} rounds of {parsed.seconds} s; ratios are medians of the rounds' ratios. Both have `synchronous = \"normal\"`.", ["load", "before", "now", "ratio"],
         [[name, *(f"{statistics.median(values):,.0f}" for values in pair), f"{statistics.median(now / then for then, now in zip(*pair)):.2f}"]
          for name, pair in seen.items()])
 

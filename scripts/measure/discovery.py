@@ -99,14 +99,14 @@ def http(agent, seconds):
 def waiting(agent, count):
     """Clients that block on one service, and how soon all of them hear of a change."""
     _, index = agent.ask("health/service/small")
-    before = agent.resident_bytes()
+    before = agent.resident_bytes("RssAnon")
     request = f"GET /v1/health/service/small?index={index}&wait=5m HTTP/1.1\r\nhost: x\r\n\r\n".encode()
     clients = []
     for _ in range(count):
         clients.append(socket.create_connection(("127.0.0.1", agent.consul_port)))
         clients[-1].sendall(request)
     time.sleep(1)
-    grown = agent.resident_bytes() - before
+    grown = agent.resident_bytes("RssAnon") - before
     began = time.perf_counter()
     agent.client().execute("UPDATE consul_services SET port = port + 1 WHERE id = 'small' AND node = 'host-1'")
     for client in clients:

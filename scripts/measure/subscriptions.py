@@ -167,11 +167,11 @@ def main():
         agent = workspace.cluster(1, schema=SCHEMA)[0]
         fill(agent)
         agent.client().query("SELECT count(*) FROM items")
-        before = agent.resident_bytes()
+        before = agent.resident_bytes("RssAnon")
         loop = Loop()
         streams, _ = subscribe(loop, agent, [["SELECT id, name FROM items WHERE grp = ?", [row]] for row in range(5_000, 5_000 + count)])
         loop.run(2)
-        grown = (agent.resident_bytes() - before) / count / 1024
+        grown = (agent.resident_bytes("RssAnon") - before) / count / 1024
         for stream in streams:
             stream.close()
         write_rate(agent, 2, [])

@@ -2,6 +2,7 @@
 
 import pathlib
 from collections.abc import Callable
+from types import MappingProxyType
 
 from plot import Line, plot
 from simulations import Needs, Result, Run, Simulator
@@ -25,8 +26,11 @@ def percentiles(result: Result, name: str) -> str:
 
 
 class Sweep:
-    """One scenario at many sizes, for each way to broadcast. Its checks are for the file as it is, and not judged here."""
+    """One scenario at many sizes, for each way to broadcast. Its checks are for the file as it is; the bounds here are judged."""
 
+    # Milliseconds of the 99th percentile, for clusters of up to so many nodes.
+    LAST_NODE_MAXIMUM = ((100, 150), (2_000, 170), (10_000, 250))
+    PAYLOADS_MAXIMUM = MappingProxyType({"default": 2.1, "one tree": 1.1})
     SIZES = (10, 30, 100, 300, 1_000, 2_000, 10_000)
     SHORT_CUTS = ("topology.real_stores=20", 'topology.join={via="formed"}')
     # With how many times the time of the default each is expected to take.
@@ -107,15 +111,34 @@ class Sweep:
         ]
 
     def failures(self) -> list[str]:
-        return []
+        found = []
+        for (nodes, way), result in self._results().items():
+            if way not in self.PAYLOADS_MAXIMUM:
+                continue
+            name, slowest = f"{way}, {nodes:,} nodes", result.metric("coverage.p99_ms")
+            if result.metric("coverage.count") != result.metric("transactions.acknowledged"):
+                found.append(f"{name}: not every write reached all")
+            if slowest > (bound := next(ms for most, ms in self.LAST_NODE_MAXIMUM if nodes <= most)):
+                found.append(f"{name}: the last node has a write after {slowest:.0f} ms (p99), not within {bound}")
+            # Below the size at which the regional trees begin, the ring sends every chunk twice.
+            if nodes >= 30 and (payloads := 1 + result.metric("broadcast.rmr")) > self.PAYLOADS_MAXIMUM[way]:
+                found.append(f"{name}: {payloads:.2f} payloads a node, not at most {self.PAYLOADS_MAXIMUM[way]}")
+        return found
 
 
 class Library:
     """Scenario files as they are, each several times: the traces are equal, and every check holds."""
 
+    # What needs longer runs once.
+    REPEATED_MINUTES = 15
+
     def __init__(self, simulator: Simulator, scenarios: list[str], settings: tuple[str, ...], repetitions: int) -> None:
         self.simulator = simulator
-        self.groups = {file: [Run(file, settings, Needs.of(file), number) for number in range(repetitions)] for file in scenarios}
+        self.groups: dict[str, list[Run]] = {}
+        for file in scenarios:
+            needs = Needs.of(file)
+            count = repetitions if needs.minutes <= self.REPEATED_MINUTES else 1
+            self.groups[file] = [Run(file, settings, needs, number) for number in range(count)]
         self.runs = [run for runs in self.groups.values() for run in runs]
 
     def _results(self, scenario: str) -> list[Result]:

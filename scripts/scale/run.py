@@ -16,15 +16,27 @@ from page import Agreement, Library, Sweep
 from simulations import ROOT, Needs, Simulator
 
 
+def available_gibibytes() -> float:
+    """What the system could give without swapping, within the limit of a container."""
+    said = re.search(r"^MemAvailable: +(\d+) kB$", pathlib.Path("/proc/meminfo").read_text(), re.MULTILINE)
+    limits = [int(said[1]) * 1024 if said else 8 * 2**30]
+    for path in map(pathlib.Path, ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")):
+        if path.exists() and (text := path.read_text().strip()).isdigit():
+            limits.append(int(text))
+    return min(limits) / 2**30
+
+
 def options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--patina", required=True, type=pathlib.Path, help="the executable, a release build")
-    parser.add_argument("--runs", type=int, default=2, help="runs of each scenario")
+    parser.add_argument("--runs", type=int, default=2, help="runs of each scenario; one of those that take long")
     parser.add_argument("--set", action="append", default=[], help="path=value, as of `patina sim run`")
-    parser.add_argument("--largest", type=int, default=2_000, help="the most nodes of the sweep, which ends at 10,000")
+    parser.add_argument("--largest", type=int, default=10_000, help="the most nodes of the sweep")
     parser.add_argument("--hours", type=int, default=24, help="simulated hours in which nobody may be declared down")
-    parser.add_argument("--memory", type=float, default=8, help="GiB for all runs at a time; what needs more alone is left out")
-    parser.add_argument("--minutes", type=float, default=15, help="what needs longer is left out")
+    parser.add_argument(
+        "--memory", type=float, default=available_gibibytes(),
+        help="GiB for all runs at a time, what is available unless given; what needs more alone is left out")
+    parser.add_argument("--minutes", type=float, default=60, help="what needs longer is left out")
     parser.add_argument("--jobs", type=int, default=2, help="runs at a time")
     parser.add_argument("--sweep", default="scenarios/scale/last-node.toml", help="the scenario that is swept")
     parser.add_argument("--cache", type=pathlib.Path, default=ROOT / "runs/scale", help="where results are kept")

@@ -34,7 +34,7 @@ class Needs:
     @staticmethod
     def guessed(nodes: int) -> "Needs":
         """Under a light load: each node knows each other one."""
-        return Needs(0.2 + nodes**2 * 160 / 2**30, 1 + nodes**2 / 4e6)
+        return Needs(0.2 + nodes**2 * 110 / 2**30, 1 + nodes**2 / 1e7)
 
     @staticmethod
     def of(scenario: str) -> "Needs":

@@ -42,6 +42,7 @@ public final class StoreReader {
     private let tables: QueryTables
     private let authorizer = ReadAuthorizer()
     private let epoch: SchemaEpoch
+    private let notes: LedgerNotes
     /// The one that the compiled queries are of.
     private var knownEpoch: Int
     private var visibleSchemas = VisibleSchemas(for: .query)
@@ -53,6 +54,7 @@ public final class StoreReader {
     ) throws(StoreError) {
         self.options = options
         self.epoch = epoch
+        self.notes = notes
         knownEpoch = epoch.current
         connection = try Connection(location, readOnly: true, userStatementLimit: options.scale.readerStatements)
         clocks = ReaderClocks(connection)
@@ -145,7 +147,7 @@ public final class StoreReader {
             connection.boundValues(false)
             defer { connection.boundValues(true) }
             return try VersionReader(
-                clocks: try clocks.current(), limits: options.limits, refreshesClocks: true
+                clocks: try clocks.current(), limits: options.limits, refreshesClocks: true, postponed: notes.postponed
             ).read(request)
         } catch {
             return .failed(reason: error.description)

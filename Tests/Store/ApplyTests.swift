@@ -355,7 +355,16 @@ struct ApplyTests {
         // Memory is read again after a failure, and goes on knowing.
         #expect(throws: StoreError.self) { try other.write(changesMemory: true) { () throws(StoreError) in throw .interrupted } }
         #expect(other.ledger[writer.actor]?.contiguous == 4)
-        // Whoever asks is told, and that is true on disk then.
+        // A connection that only reads, as those of an agent that serve peers, tells of them too.
+        let reader = try other.makeReader()
+        defer { reader.close() }
+        for (want, told) in [
+            (.versions(writer.actor, 3...9), 3...4), (.sequences(writer.actor, version: 2, IntervalSet(0...0)), 2...2),
+        ] as [(ReadRequest.Want, ClosedRange<UInt64>)] {
+            let expected = StoreResult.read(chunks: [], empties: [EmptyVersions(actor: writer.actor, versions: told)], remaining: [])
+            #expect(reader.read(ReadRequest(wants: [want], byteLimit: 1_024)) == expected)
+        }
+        // Whoever asks the writer is told, and that is true on disk then.
         #expect(try other.serve([.versions(writer.actor, 2...4)]).empties == [EmptyVersions(actor: writer.actor, versions: 2...4)])
         #expect(try written() == other.ledger[writer.actor]?.complete)
         // The next merge that writes takes them along.

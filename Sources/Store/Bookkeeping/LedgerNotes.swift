@@ -28,6 +28,9 @@ final class LedgerNotes: Sendable {
     /// The database is another one.
     func forget() { state.withLock { $0 = State(members: $0.members) } }
 
+    /// The complete versions of all sites that may not be in the database. To be taken before a snapshot, which has the earlier ones then.
+    var postponed: UnwrittenRanges.Versions { state.withLock { $0.postponed } }
+
     /// The complete versions of a site that may not be in the database.
     func unwritten(_ site: Int) -> IntervalSet {
         state.withLock { $0.postponed.first { $0.site == site }?.versions } ?? IntervalSet()

@@ -6,6 +6,8 @@ struct VersionReader {
     let limits: Limits
     /// True on a connection that does not write: what the writer has not folded yet is read from its versions first.
     var refreshesClocks = false
+    /// Versions of which nothing won, and of which the database may not know yet. The node tells peers that it has them.
+    var postponed: UnwrittenRanges.Versions = []
     /// Rows of large versions whose clocks are looked at for one request, and one page more at most: so that overwritten rows cost a
     /// bounded time too.
     var rowLimit = 65_536
@@ -84,8 +86,12 @@ struct VersionReader {
         let low = max(versions.lowerBound, 1)
         let high = min(versions.upperBound, Bookkeeping.lastVersion)
         guard low <= high else { return [] }
-        let complete = try Bookkeeping.readComplete(connection, site: site, within: low...high)
+        var complete = try Bookkeeping.readComplete(connection, site: site, within: low...high)
         let partials = try partialVersions(site, low...high)
+        if var unwritten = postponed(of: site)?.intersection(IntervalSet(low...high)) {
+            for version in partials { unwritten.remove(version...version) }
+            complete.insert(unwritten)
+        }
         // Both lists ascend and share no version; they are walked from their ends.
         var (range, partial) = (complete.ranges.count - 1, partials.count - 1)
         while range >= 0 || partial >= 0 {
@@ -100,6 +106,8 @@ struct VersionReader {
         }
         return []
     }
+
+    private func postponed(of site: Int) -> IntervalSet? { postponed.first { $0.site == site }?.versions }
 
     private func wants(_ actor: ActorID, _ low: UInt64, below version: UInt64) -> [ReadRequest.Want] {
         version > low ? [.versions(actor, low...(version - 1))] : []
@@ -151,7 +159,8 @@ struct VersionReader {
         if let stored = try Bookkeeping.readVersion(connection, site: site, version, actor: actor) {
             return try serve(stored, only: sequences, into: &answer)
         }
-        if try Bookkeeping.readComplete(connection, site: site, within: version...version).contains(version) {
+        let isWritten = try Bookkeeping.readComplete(connection, site: site, within: version...version).contains(version)
+        if isWritten || postponed(of: site)?.contains(version) == true {
             answer.takeEmpty(actor, version...version)
             return []
         }

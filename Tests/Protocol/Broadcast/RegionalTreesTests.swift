@@ -106,6 +106,17 @@ import Testing
         #expect(net.hosts[27].arrivals.count == 1)
     }
 
+    @Test("regional trees: a former build whose connection broke is told what there was, wherever it is")
+    func formerLost() throws {
+        let net = RegionalNet(30, regions: 3, former: [28])
+        net.isLost = { $0.to == 28 }
+        #expect(slowest(net.write(at: 24)) == nil)
+        net.isLost = { _ in false }
+        net.handle(.peerLost(Sample.address(28)), at: 24)
+        net.run()
+        #expect(net.hosts[28].arrivals.count == 1)
+    }
+
     @Test("regional trees: beside former builds nobody has a chunk later than in the ring tree", arguments: [0, 1, 20])
     func mixed(origin: Int) throws {
         let before = RegionalNet(45, regions: 3) { $0.shape = .ring }.write(at: origin)

@@ -46,6 +46,10 @@ import Testing
         #expect(try Scenario.parse(scenario.canonical, file: "canonical.toml").canonical == scenario.canonical)
         #expect(scenario.shown.contains("points = [\"swim.probe-skipped\", \"sync.round-skipped\""))
         #expect(scenario.hash != (try Self.scenario("")).hash)
+        let often = try Self.scenario("[chaos]\npoints = []\noften = [\"store.*\"]\n")
+        #expect(often.chaos.points == [.chunksSmall, .foldedEarly] && often.chaos.often == often.chaos.points)
+        #expect(try Scenario.parse(often.canonical, file: "canonical.toml").chaos == often.chaos)
+        #expect(!scenario.canonical.contains("often"), "which would change the hashes of files that do not have it")
         do throws(ScenarioError) {
             _ = try Scenario.parse(Sample.text + "[chaos]\npoints = [\"sync.answer-cat\"]\n", file: "sample.toml")
             Issue.record("a point that there is not")
@@ -57,7 +61,7 @@ import Testing
 
     @Test("chaos: a node that was recorded under chaos does again what it did")
     func replay() throws {
-        let simulation = Simulation(scenario: try Self.scenario("[chaos]\nfire = \"20%\"\n"), seed: 2)
+        let simulation = Simulation(scenario: try Self.scenario("[chaos]\nfire = \"20%\"\noften = [\"driver.batch-of-one\"]\n"), seed: 2)
         simulation.nodeLogs = NodeLogs()
         _ = simulation.run()
         var logs = try #require(simulation.nodeLogs)

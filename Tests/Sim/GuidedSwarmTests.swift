@@ -66,7 +66,7 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
             _ = guide.learn(lenders, states: drawn.faults.contains { $0.kind == "mtu" } ? [state("count \(seed)", 1)] : [])
             guide.weigh()
             #expect(guide.corpusCount <= SwarmGuide.corpusMaximum)
-            if seed % SwarmGuide.plainInterval == 1 { #expect(drawn == scenario.drawn(seed: seed)) }
+            #expect((drawn == scenario.drawn(seed: seed)) == (seed % SwarmGuide.plainInterval == 0))
             return drawn
         }
     }
@@ -79,6 +79,7 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         #expect(guided.allSatisfy { $0.links[0].model.loss <= 100_000 })
         #expect(Set(guided.prefix(10).flatMap(\.faults).map(\.kind)) == Set(DrawnFaultKind.names + ["partition"]))
         #expect(Set(guided.prefix(10).flatMap(\.chaos.points)) == Set(ChaosPoint.allCases))
+        #expect(Set(guided.flatMap(\.chaos.often)) == Set(ChaosPoint.allCases.filter(\.onlyDivides)))
     }
 
     @Test("guided swarm: a value moves the way in which states get rarer", arguments: [true, false])
@@ -103,6 +104,10 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         let lenders = guide.propose(seed: 2)
         let drawn = scenario.drawn(seed: 2, loans: guide.loans(lenders, seed: 2))
         #expect(drawn.faults.allSatisfy { $0.id == "cut" } && !drawn.chaos.points.isEmpty)
+        let orderly = try Sample.scenario("swarm.chaos.sites=0%", adding: swarm)
+        guide = SwarmGuide(scenario: orderly, from: 1)
+        let others = guide.propose(seed: 2)
+        #expect(!orderly.drawn(seed: 2, loans: guide.loans(others, seed: 2)).hasChaos)
     }
 }
 

@@ -4,6 +4,7 @@
 /// own, so that another point that is on changes nothing about when this one strikes.
 package struct Chaos: Sendable {
     private let points: UInt64
+    private let often: UInt64
     private let fire: UInt32
     /// By the number of the point; empty where nothing is on.
     private var streams: [Random] = []
@@ -11,12 +12,12 @@ package struct Chaos: Sendable {
     private var struck: [ChaosPoint] = []
 
     /// Nothing is on.
-    package init() { (points, fire) = (0, 0) }
+    package init() { (points, often, fire) = (0, 0, 0) }
 
     /// - Parameter random: of the machine; is not advanced.
     package init(_ configuration: ChaosConfiguration, random: Random) {
         points = configuration.isOn ? configuration.points : 0
-        fire = configuration.fire
+        (often, fire) = (configuration.often, configuration.fire)
         guard points != 0 else { return }
         let random = random.fork("chaos")
         streams = ChaosPoint.allCases.map { random.fork($0.name) }
@@ -28,7 +29,8 @@ package struct Chaos: Sendable {
 
     @inline(never)
     private mutating func strikes(_ point: ChaosPoint) -> Bool {
-        guard streams[Int(point.rawValue)].chance(partsPerMillion: fire) else { return false }
+        let chance = often & point.bit == 0 ? fire : max(fire, ChaosConfiguration.oftenFire)
+        guard streams[Int(point.rawValue)].chance(partsPerMillion: chance) else { return false }
         struck.append(point)
         return true
     }

@@ -85,6 +85,14 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
         }
     }
 
+    /// It only cuts work into other pieces, and loses nothing: however often it strikes, a cluster gets on.
+    package var onlyDivides: Bool {
+        switch self {
+        case .listSplit, .messageSplit, .batchOfOne, .requestSmall, .answerCut, .stateSplit, .chunksSmall, .foldedEarly: true
+        default: false
+        }
+    }
+
     package init?(name: String) {
         guard let point = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = point
@@ -100,17 +108,23 @@ package struct ChaosConfiguration: Hashable, Sendable {
     package private(set) var points: UInt64 = 0
     /// Chance of each point that is on, each time that the code comes by, in millionths.
     package var fire: UInt32 = 0
+    /// One bit for each point that has the chance `oftenFire` at least; all of them are on.
+    package private(set) var often: UInt64 = 0
+
+    static let oftenFire: UInt32 = 500_000
 
     package init() {}
 
-    package init(points: [ChaosPoint], fire: UInt32) {
+    package init(points: [ChaosPoint], fire: UInt32, often: [ChaosPoint] = []) {
         self.points = points.reduce(0) { $0 | $1.bit }
+        self.often = often.reduce(0) { $0 | $1.bit } & self.points
         self.fire = fire
     }
 
     /// From a log. Points that this build does not have are none.
-    init(bits: UInt64, fire: UInt32) {
+    init(bits: UInt64, fire: UInt32, often: UInt64 = 0) {
         points = ChaosPoint.allCases.reduce(0) { $0 | bits & $1.bit }
+        self.often = often & points
         self.fire = fire
     }
 

@@ -25,6 +25,7 @@ extension ByteWriter {
         write(configuration.maintenanceInterval)
         write(configuration.chaos.points)
         writeVarint(UInt64(configuration.chaos.fire))
+        writeVarint(configuration.chaos.often)
     }
 
     mutating func write(_ settings: ProtocolSettings) {
@@ -104,7 +105,7 @@ extension ByteReader {
         configuration.maintenanceInterval = try readDurationSetting()
         let points = try readUInt64()
         let fire = UInt32(clamping: try readVarint())
-        configuration.chaos = ChaosConfiguration(bits: points, fire: fire)
+        configuration.chaos = ChaosConfiguration(bits: points, fire: fire, often: try readVarint())
         return configuration
     }
 

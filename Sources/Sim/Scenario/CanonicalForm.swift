@@ -189,6 +189,8 @@ private struct Canonical {
         header("[chaos]")
         line("points", raw: "[\(chaos.points.map { TOMLText.quote($0.name) }.joined(separator: ", "))]")
         line("fire", quoted: Quantity.print(share: chaos.fire))
+        let often = chaos.often.filter(chaos.points.contains)
+        if !often.isEmpty { line("often", raw: "[\(often.map { TOMLText.quote($0.name) }.joined(separator: ", "))]") }
     }
 
     private mutating func body(of check: Check) {

@@ -7,8 +7,10 @@ package struct ChaosSettings: Hashable, Sendable {
     package var points: [ChaosPoint] = []
     /// How often one of them strikes when the code comes by, in millionths.
     package var fire: UInt32 = 100_000
+    /// Those that strike every second time, if they are on and `fire` is less.
+    package var often: [ChaosPoint] = []
 
-    package var configuration: ChaosConfiguration { ChaosConfiguration(points: points, fire: fire) }
+    package var configuration: ChaosConfiguration { ChaosConfiguration(points: points, fire: fire, often: often) }
 
     /// Names, and `*` or the part before the point with `.*`; nil when one means nothing.
     package static func points(_ pattern: String) -> [ChaosPoint]? {
@@ -23,17 +25,23 @@ extension ScenarioReader {
     // MARK: [chaos]
 
     func readChaos() throws(ScenarioError) -> ChaosSettings {
-        guard let table = try top.table("chaos", allowed: ["points", "fire"]) else { return ChaosSettings() }
-        var chosen: [ChaosPoint] = []
-        for pattern in try table.strings("points") ?? ["*"] {
-            guard let points = ChaosSettings.points(pattern) else {
-                throw table.error(
-                    "points", "there is no chaos point \"\(pattern)\"; \"patina sim chaos\" lists them",
-                    suggestion: Spelling.nearest(to: pattern, among: ChaosPoint.allCases.map(\.name)))
+        guard let table = try top.table("chaos", allowed: ["points", "fire", "often"]) else { return ChaosSettings() }
+        func points(_ key: String, otherwise: [String]) throws(ScenarioError) -> [ChaosPoint] {
+            var chosen: [ChaosPoint] = []
+            for pattern in try table.strings(key) ?? otherwise {
+                guard let points = ChaosSettings.points(pattern) else {
+                    throw table.error(
+                        key, "there is no chaos point \"\(pattern)\"; \"patina sim chaos\" lists them",
+                        suggestion: Spelling.nearest(to: pattern, among: ChaosPoint.allCases.map(\.name)))
+                }
+                chosen += points
             }
-            chosen += points
+            return ChaosPoint.allCases.filter { chosen.contains($0) }
         }
-        return ChaosSettings(points: ChaosPoint.allCases.filter { chosen.contains($0) }, fire: try table.share("fire") ?? 100_000)
+        let (on, often) = (try points("points", otherwise: ["*"]), try points("often", otherwise: []))
+        return ChaosSettings(
+            points: ChaosPoint.allCases.filter { on.contains($0) || often.contains($0) }, fire: try table.share("fire") ?? 100_000,
+            often: often)
     }
 }
 

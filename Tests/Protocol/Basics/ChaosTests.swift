@@ -16,6 +16,14 @@ import Testing
         #expect(strikes(ChaosConfiguration(points: [.answerCut], fire: 0), at: .answerCut).isEmpty)
     }
 
+    @Test("chaos: a point that is to strike often does so every second time, and no other does")
+    func often() {
+        let configuration = ChaosConfiguration(points: [.answerCut, .roundSkipped], fire: 10_000, often: [.answerCut, .stateSplit])
+        #expect((4_800...5_200).contains(strikes(configuration, at: .answerCut).count))
+        #expect((50...150).contains(strikes(configuration, at: .roundSkipped).count))
+        #expect(strikes(configuration, at: .stateSplit).isEmpty)
+    }
+
     @Test("chaos: a point strikes as often as it should, whatever other points are on")
     func streams() {
         let alone = strikes(ChaosConfiguration(points: [.answerCut], fire: 100_000), at: .answerCut)

@@ -25,6 +25,8 @@ struct SwarmDraw {
     /// The file's own values.
     let document: DocumentValue
     let stream: (SwarmChoice) -> Random
+    /// Chaos points that strike often, besides those of the file.
+    var often: [ChaosPoint] = []
 
     func apply() -> DocumentValue {
         var document = document
@@ -137,12 +139,13 @@ struct SwarmDraw {
             return random.chance(partsPerMillion: chaos.sites) || scenario.chaos.points.contains(point)
         }
         entries.removeAll { $0.key == "chaos" }
-        guard !points.isEmpty else { return document }
+        guard !points.isEmpty || !often.isEmpty else { return document }
         entries.append(
             DocumentValue.Entry(
                 key: "chaos",
                 value: .table([
                     DocumentValue.Entry(key: "fire", value: .string(Quantity.print(share: chaos.fire))),
+                    DocumentValue.Entry(key: "often", value: .array((scenario.chaos.often + often).map { .string($0.name) })),
                     DocumentValue.Entry(key: "points", value: .array(points.map { .string($0.name) })),
                 ])))
         return .table(entries.sorted { $0.key < $1.key })

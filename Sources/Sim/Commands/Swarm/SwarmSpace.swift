@@ -7,6 +7,8 @@ enum SwarmChoice: Hashable {
     /// Whether a kind of fault is on, and all its strikes.
     case fault(kind: String)
     case chaos(point: String)
+    /// Whether a point that only divides work strikes often. A guide alone makes this choice: without a loan it does not.
+    case often(point: String)
 
     /// That of its stream.
     var name: String {
@@ -14,6 +16,7 @@ enum SwarmChoice: Hashable {
         case .value(let path): "vary \(path)"
         case .fault(let kind): "fault \(kind)"
         case .chaos(let point): "chaos \(point)"
+        case .often(let point): "often \(point)"
         }
     }
 
@@ -75,12 +78,16 @@ struct SwarmSpace {
 
     /// Nil when what was drawn makes no sense as a scenario.
     func draw(seed: UInt64, loans: [SwarmLoan], attempt: UInt64 = 0) -> Scenario? {
-        let draw = drawing { choice in
+        var draw = drawing { choice in
             let key = choice.key
             return choice.stream(seed: loans.first { $0.choice == key }?.seed ?? seed, attempt: attempt)
         }
+        draw.often = dividing.filter { point in loans.contains { $0.choice == SwarmChoice.often(point: point.name).key } }
         return try? ScenarioReader(document: draw.apply(), source: DocumentSource(file: base.file, locator: KeyLocator(""))).read()
     }
+
+    /// The points that a guide may have strike often; none where chaos has no chance.
+    var dividing: [ChaosPoint] { (settings.chaos?.sites ?? 0) > 0 ? ChaosPoint.allCases.filter(\.onlyDivides) : [] }
 
     /// In the order in which they are drawn.
     func choices() -> [SwarmChoice] {
@@ -103,6 +110,7 @@ struct SwarmSpace {
         // Every value grows with the first number of its stream.
         case .value: return random.below(1_000)
         case .chaos: return random.chance(partsPerMillion: settings.chaos?.sites ?? 0) ? 1 : 0
+        case .often: return 0
         case .fault(let name):
             guard let kind = DrawnFaultKind.all.first(where: { $0.name == name }) ?? DrawnFaultKind.disks.first(where: { $0.name == name })
             else { return 0 }

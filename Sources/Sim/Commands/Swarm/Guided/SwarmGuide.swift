@@ -26,7 +26,7 @@ struct SwarmGuide {
 
     /// Draws that are kept; those with the most common states go.
     static let corpusMaximum = 32
-    /// One run of so many is drawn as without guidance, so that what the guide has no eye for is still found.
+    /// The last run of so many is drawn as without guidance, so that what the guide has no eye for is still found.
     static let plainInterval: UInt64 = 8
     /// A parent is the rarest of so many that are drawn from the corpus.
     private static let rivals = 4
@@ -57,7 +57,12 @@ struct SwarmGuide {
     var corpusCount: Int { corpus.count }
 
     func loans(_ lenders: Lenders, seed: UInt64) -> [SwarmLoan] {
-        zip(choices, lenders).filter { $0.1 != seed }.map { SwarmLoan(choice: $0.0.key, seed: $0.1) }
+        let loans = zip(choices, lenders).filter { $0.1 != seed }.map { SwarmLoan(choice: $0.0.key, seed: $0.1) }
+        guard !loans.isEmpty else { return [] }
+        // Such a point matters at the few large transactions or answers of a run only, which the chance of the file seldom meets.
+        var random = Random(seed: seed).fork("often")
+        let often = space.dividing.filter { _ in random.below(2) == 0 }
+        return loans + often.map { SwarmLoan(choice: SwarmChoice.often(point: $0.name).key, seed: seed) }
     }
 
     // MARK: Learning
@@ -87,7 +92,7 @@ struct SwarmGuide {
     /// The draw of the run with this seed.
     mutating func propose(seed: UInt64) -> Lenders {
         var random = Random(seed: seed).fork("guide")
-        for _ in 0..<Self.attemptsMaximum where (seed - first) % Self.plainInterval != 0 {
+        for _ in 0..<Self.attemptsMaximum where (seed - first) % Self.plainInterval != Self.plainInterval - 1 {
             var lenders = cross(seed: seed, using: &random)
             switchOn(&lenders, using: &random)
             // Also where it makes no sense: a kind that this scenario cannot have would be the least tried for ever.

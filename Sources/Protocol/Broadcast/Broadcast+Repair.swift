@@ -90,8 +90,8 @@ extension Broadcast {
     private static let lossesLimit = 16
 
     /// A member that was started again knows nothing of the old connection, and the first message shows that. A leaf of the regional
-    /// trees gives no receipt, so it is told what there was. Only members of this region are leaves here: were all told, the whole world
-    /// would dial one that has closed its connections. The ring of former builds has no receipts either, and knows no regions.
+    /// trees gives no receipt, so it is told what there was; so is one in the ring, which knows no regions, and a gateway, for which there
+    /// may be no other. Nobody else is: were all told, the whole world would dial one that has closed its connections.
     mutating func peerLost(_ peer: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         guard !hasLeft else { return }
         if let member = contacts.lost(peer) { greet(member, now: now, into: &outputs) }
@@ -101,10 +101,11 @@ extension Broadcast {
         let ids = cache.names(since: now - Self.inFlight, limit: limits.announcedChunks)
         guard !ids.isEmpty else { return }
         refreshMap(context)
-        let isLeaf =
-            map.strangers > 0
-            ? context.members.contains { $0.address == peer } : map.local.contains { context.members[$0].record.address == peer }
-        if isLeaf { announce(ids.sorted(), to: [peer], into: &outputs) }
+        guard let member = context.members.first(where: { $0.address == peer })?.actor else { return }
+        let wasSentTo =
+            now < ringUsedAt + Self.inFlight || handovers.awaits(member, now: now)
+            || map.local.contains { context.members[$0].record.actor == member }
+        if wasSentTo { announce(ids.sorted(), to: [peer], into: &outputs) }
     }
 
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {

@@ -90,6 +90,8 @@ public struct Broadcast: ~Copyable {
     var hasLeft = false
     /// Lost connections that were answered with an announcement, in the second that ends then.
     var losses = (count: 0, until: Instant.zero)
+    /// When a chunk last went down the ring tree.
+    private(set) var ringUsedAt = Instant(nanoseconds: .min / 2)
     /// Since when it is this node's turn to name a region.
     var foundingSince: Instant?
     var learnt = LearntTree()
@@ -283,6 +285,7 @@ public struct Broadcast: ~Copyable {
             return false
         case (false?, false):
             cache.markPushed(payload.id)
+            ringUsedAt = now
             return true
         case (true?, _), (false?, true):
             return false
@@ -293,6 +296,7 @@ public struct Broadcast: ~Copyable {
         // Further attempts across the world take seconds, and so do the grafts of former builds.
         let isBrief = gathers(now: now) && map.strangers == 0 && !handovers.isAnybodySilent(now: now)
         cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
+        if isPushed { ringUsedAt = now }
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()
         let evicted = cache.insert(payload.id, bytes: payload.bytes, hops: payload.hops, isPushed: isPushed, now: now)
         if evicted > 0 || isShort { outputs.append(.measure(.dropped(.cachedChunks))) }

@@ -87,6 +87,9 @@ struct Handovers: Sendable {
 
     func isSilent(_ member: ActorID, now: Instant) -> Bool { silent.contains { $0.member == member && $0.until > now } }
 
+    /// It was handed something lately, and has not answered.
+    func awaits(_ member: ActorID, now: Instant) -> Bool { open.contains { $0.member == member } || isSilent(member, now: now) }
+
     func isAnybodySilent(now: Instant) -> Bool { silent.last.map { $0.until > now } ?? false }
 
     // MARK: Round trips

@@ -118,8 +118,9 @@ final class RegionalNet {
         carryOut(outputs, of: number)
     }
 
-    func run() {
-        while let next = waiting.popLast() {
+    func run(until end: Instant = Instant(nanoseconds: .max)) {
+        while let next = waiting.last, next.at <= end {
+            waiting.removeLast()
             now = next.at
             handle(next.event, at: next.host)
         }

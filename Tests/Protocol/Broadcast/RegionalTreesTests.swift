@@ -117,6 +117,19 @@ import Testing
         #expect(net.hosts[28].arrivals.count == 1)
     }
 
+    @Test("regional trees: a member that is alone in its region is told what its broken connection has lost", arguments: [0, 1])
+    func lonerLost(teller: Int) throws {
+        let net = RegionalNet(20, regions: 20) { $0.trees = 1 }
+        net.isLost = { $0.to == 7 }
+        let start = net.now
+        net.handle(.committed([Sample.chunk(0, 1)]), at: 0)
+        net.run(until: start + .milliseconds(60))
+        net.isLost = { _ in false }
+        let before = net.sent.count
+        net.handle(.peerLost(Sample.address(7)), at: teller)
+        #expect(net.sent[before...].contains { $0.to == 7 && $0.head == nil } == (teller == 0), "by the one that has sent to it")
+    }
+
     @Test("regional trees: beside former builds nobody has a chunk later than in the ring tree", arguments: [0, 1, 20])
     func mixed(origin: Int) throws {
         let before = RegionalNet(45, regions: 3) { $0.shape = .ring }.write(at: origin)

@@ -33,7 +33,7 @@ enum SwarmChoice: Hashable {
     func stream(seed: UInt64, attempt: UInt64 = 0) -> Random { Random(seed: seed).fork("swarm").fork("attempt", attempt).fork(name) }
 }
 
-/// A choice that a run makes as another seed does. So whatever is put together of loans is something that `[swarm]` allows.
+/// A choice that a run makes as another seed does. So whatever is put together of loans could happen in the swarm itself.
 struct SwarmLoan: Hashable {
     /// `SwarmChoice.key`.
     var choice: UInt64

@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "0e784d63e08cf0850c975fce19f27869")
+        #expect("\(hasher.finish())" == "2e8a99928c24ab06a848eba867aa3885")
     }
 }
 

@@ -12,5 +12,5 @@ swiftc -O -wmo -swift-version 6 -package-name patina -module-name PatinaProtocol
     Sources/Protocol/Replication/{CellRun,ChangesetCodec,ChangesetWriter,PackedKey,RowChange,Value,ValueCodec}.swift \
     Sources/Protocol/Node/Envelope.swift \
     Sources/Runtime/Compression/{BlockCodec,CompressedFormat,CompressedMessages,CompressionDictionary,CompressionLimits}.swift \
-    Sources/Runtime/Compression/DictionaryTraining.swift Tests/Runtime/Compression/DiscoveryRows.swift "$work/main.swift"
+    Sources/Runtime/Compression/{DictionaryTraining,PackedDigits}.swift Tests/Runtime/Compression/DiscoveryRows.swift "$work/main.swift"
 "$work/measure"

@@ -2,7 +2,7 @@
 
 import Glibc
 
-let (level, rowCount, rowsPerWrite) = (3, 9_000, 900)
+let (level, rowCount, rowsPerWrite) = (5, 9_000, 900)
 
 /// Microseconds of this thread for each row: the median of five runs.
 func time(_ work: () throws -> Void) rethrows -> String {
@@ -42,7 +42,7 @@ for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, t
     var writing = time {
         sent = messages.map { message in
             memory.removeAll()
-            return memory.compress(message, with: dictionary, in: format)
+            return memory.compress(message, with: dictionary, packing: true, in: format)
         }
     }
     var reading = try time { read = try sent.map { try format.decompress($0, limit: .max) { _ in dictionary } ?? [] } }
@@ -53,7 +53,7 @@ for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, t
     writing = time {
         sent = answers.map { answer in
             var pieces: [UInt8] = []
-            format.writePieces(of: answer[...], to: &pieces)
+            format.writePieces(of: answer[...], packing: true, to: &pieces)
             return pieces
         }
     }

@@ -9,7 +9,7 @@ extension Settings {
             if let isEnabled = try reader.boolean(key) { new.gossip.compression.isEnabled = isEnabled }
         },
         Setting(
-            "gossip.compression.level", "3", "1 to 22: higher ones take more time for fewer bytes. Those above 9 work as 9"
+            "gossip.compression.level", "5", "1 to 22: higher ones take more time for fewer bytes. Those above 9 work as 9"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let level = try reader.integer(key, in: 1...22) { new.gossip.compression.level = Int(level) }
         },

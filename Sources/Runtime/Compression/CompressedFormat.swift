@@ -10,11 +10,15 @@ struct CompressedFormat {
         case block = 17
         /// A `DictionaryWord`.
         case word = 18
-        /// The first bytes of a broadcast message as they are, then the rest as `pieces` or `block`.
+        /// The first bytes of a broadcast message as they are, then the rest as `pieces` or a block.
         case headed = 19
+        /// As `block`, with `PackedDigits`.
+        case packedBlock = 20
     }
 
     private static let pieceHeaderBytes = 3
+    /// In that header: the content of its block has `PackedDigits`.
+    private static let packedPiece = 1 << 23
 
     private let codec: BlockCodec
     /// An envelope without its kind.
@@ -40,16 +44,18 @@ struct CompressedFormat {
     // MARK: Messages
 
     /// The broadcast message with this body, compressed; nil when it does not get shorter. A long one has no use for a dictionary.
-    func compress(_ body: ArraySlice<UInt8>, with dictionary: CompressionDictionary?) -> [UInt8]? {
+    ///
+    /// - Parameter packing: the receiver reads packed digits.
+    func compress(_ body: ArraySlice<UInt8>, with dictionary: CompressionDictionary?, packing: Bool) -> [UInt8]? {
         var result: [UInt8]
         if let dictionary, body.count <= CompressionLimits.pieceBytes {
-            guard let block = codec.compress(body, with: dictionary) else { return nil }
-            result = envelope(Kind.block.rawValue, capacity: 4 + block.count)
+            guard let block = codec.compress(body, with: dictionary, packing: packing) else { return nil }
+            result = envelope((block.isPacked ? Kind.packedBlock : .block).rawValue, capacity: 4 + block.bytes.count)
             withUnsafeBytes(of: dictionary.number.littleEndian) { result += $0 }
-            result += block
+            result += block.bytes
         } else {
             result = envelope(Kind.pieces.rawValue)
-            writePieces(of: body, to: &result)
+            writePieces(of: body, packing: packing, to: &result)
         }
         return result.count < Envelope.overhead + body.count ? result : nil
     }
@@ -74,9 +80,9 @@ struct CompressedFormat {
         if kind == Kind.headed.rawValue { (head, kind) = (try reader.readBytes(), try reader.readByte()) }
         var result: [UInt8]
         switch Kind(rawValue: kind) {
-        case .block:
+        case .block, .packedBlock:
             guard let dictionary = dictionary(try reader.readUInt32()) else { return nil }
-            let rest = try codec.decompress(reader.rest, with: dictionary)
+            let rest = try codec.decompress(reader.rest, with: dictionary, isPacked: kind == Kind.packedBlock.rawValue)
             guard Envelope.overhead + head.count + rest.count <= limit else { throw MalformedInput("more than \(limit) bytes") }
             result = envelope(MessageKind.broadcast.rawValue, capacity: head.count + rest.count)
             result += head
@@ -98,20 +104,20 @@ struct CompressedFormat {
     // MARK: Pieces
 
     /// Each piece is compressed by itself, so that neither end keeps a window for a session.
-    func writePieces(of bytes: ArraySlice<UInt8>, to result: inout [UInt8]) {
+    func writePieces(of bytes: ArraySlice<UInt8>, packing: Bool, to result: inout [UInt8]) {
         var rest = bytes
         var size = CompressionLimits.pieceBytes
         while !rest.isEmpty {
             let piece = rest.prefix(size)
-            let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil)
-            guard (block?.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {
+            let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil, packing: packing)
+            guard (block?.bytes.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {
                 size = CompressionLimits.sentPieceBytes
                 continue
             }
             rest = rest.dropFirst(piece.count)
-            let header = block.map { $0.count << 1 | 1 } ?? piece.count << 1
+            let header = block.map { ($0.isPacked ? Self.packedPiece : 0) | $0.bytes.count << 1 | 1 } ?? piece.count << 1
             for place in 0..<Self.pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
-            if let block { result += block } else { result += piece }
+            if let block { result += block.bytes } else { result += piece }
         }
     }
 
@@ -119,11 +125,12 @@ struct CompressedFormat {
     func readPiece(from rest: inout ArraySlice<UInt8>) throws(MalformedInput) -> [UInt8]? {
         guard rest.count >= Self.pieceHeaderBytes else { return nil }
         let header = rest.prefix(Self.pieceHeaderBytes).reversed().reduce(0) { $0 << 8 | Int($1) }
-        let count = header >> 1
+        let isPacked = header & 1 != 0 && header & Self.packedPiece != 0
+        let count = (isPacked ? header - Self.packedPiece : header) >> 1
         guard (1...CompressionLimits.pieceBytes).contains(count) else { throw MalformedInput("a piece of \(count) bytes") }
         guard rest.count >= Self.pieceHeaderBytes + count else { return nil }
         let piece = rest.dropFirst(Self.pieceHeaderBytes).prefix(count)
         rest = rest.dropFirst(Self.pieceHeaderBytes + count)
-        return header & 1 == 0 ? Array(piece) : Array(try codec.decompress(piece, with: nil))
+        return header & 1 == 0 ? Array(piece) : Array(try codec.decompress(piece, with: nil, isPacked: isPacked))
     }
 }

@@ -7,6 +7,7 @@ struct CompressedMessages {
     private struct Entry {
         let body: ArraySlice<UInt8>
         let number: UInt32?
+        let packing: Bool
         /// Of a message with that body; nil when it does not get shorter.
         let compressed: [UInt8]?
     }
@@ -18,19 +19,25 @@ struct CompressedMessages {
     mutating func removeAll() { if !entries.isEmpty { entries.removeAll(keepingCapacity: true) } }
 
     /// A broadcast message compressed; as it is when it does not get shorter.
-    mutating func compress(_ message: [UInt8], with dictionary: CompressionDictionary?, in format: CompressedFormat) -> [UInt8] {
+    mutating func compress(
+        _ message: [UInt8], with dictionary: CompressionDictionary?, packing: Bool, in format: CompressedFormat
+    ) -> [UInt8] {
         let body = message.dropFirst(Envelope.overhead)
         let isLong = body.count >= CompressionLimits.sharedBytes
+        let number = dictionary?.number
         var tail = body
         var found: Entry?
-        for entry in entries.reversed() where entry.number == dictionary?.number && (isLong || entry.body.count == body.count) {
+        for entry in entries.reversed()
+        where entry.number == number && entry.packing == packing && (isLong || entry.body.count == body.count) {
             let shared = entry.body == body ? body.count : isLong ? Self.commonEnd(body, entry.body) : 0
             guard shared > 0, body.count - shared <= CompressionLimits.headBytes else { continue }
             tail = body.suffix(shared)
             if shared == entry.body.count { found = entry }
             break
         }
-        let entry = found ?? Entry(body: tail, number: dictionary?.number, compressed: format.compress(tail, with: dictionary))
+        let entry =
+            found
+            ?? Entry(body: tail, number: number, packing: packing, compressed: format.compress(tail, with: dictionary, packing: packing))
         if found == nil {
             runs += 1
             if entries.count < CompressionLimits.rememberedMessages { entries.append(entry) }

@@ -16,7 +16,7 @@ struct CompressedSessions {
 
     enum Outgoing {
         case unwritten(to: Address)
-        case inPieces
+        case inPieces(packing: Bool)
     }
 
     var incoming: [SessionID: Incoming] = [:]
@@ -55,12 +55,13 @@ extension PeerCompression {
             let reads = peers.reads(at: peer) || sessions.incoming[session]?.isInPieces == true
             sessions.outgoing[session] = nil
             guard reads, format.kind(of: bytes) == MessageKind.sync.rawValue else { break }
-            sessions.outgoing[session] = .inPieces
+            let packing = peers.unpacks(at: peer)
+            sessions.outgoing[session] = .inPieces(packing: packing)
             sent = format.envelope(CompressedFormat.Kind.pieces.rawValue)
-            format.writePieces(of: bytes.dropFirst(Envelope.overhead), to: &sent)
-        case .inPieces:
+            format.writePieces(of: bytes.dropFirst(Envelope.overhead), packing: packing, to: &sent)
+        case .inPieces(let packing):
             sent = []
-            format.writePieces(of: bytes[...], to: &sent)
+            format.writePieces(of: bytes[...], packing: packing, to: &sent)
         case nil: break
         }
         counted.rawBytes += UInt64(bytes.count)

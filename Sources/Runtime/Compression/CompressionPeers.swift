@@ -1,16 +1,23 @@
 import PatinaProtocol
 
+extension MemberFeatures {
+    /// Reads `PackedDigits` in what is compressed.
+    static let packedDigits = MemberFeatures(rawValue: 1 << 7)
+}
+
 /// Who reads what is compressed, and with which dictionary, by the addresses that the node sends to.
 struct CompressionPeers {
     private struct Known: Equatable {
         let record: MemberRecord
         let reads: Bool
+        let unpacks: Bool
     }
 
     /// Two members have one address while the former of them is not known to be down.
     private struct Place {
         var readers = 0
         var others = 0
+        var unpackers = 0
         var agreement = Agreement()
     }
 
@@ -36,7 +43,8 @@ struct CompressionPeers {
     mutating func show(_ changes: MemberChanges) {
         for actor in changes.forgotten { set(actor, to: nil) }
         for row in changes.rows {
-            let known = Known(record: row.record, reads: row.attributes.features.contains(.compression))
+            let features = row.attributes.features
+            let known = Known(record: row.record, reads: features.contains(.compression), unpacks: features.contains(.packedDigits))
             set(row.record.actor, to: row.state.isPresent ? known : nil)
         }
     }
@@ -52,12 +60,16 @@ struct CompressionPeers {
     private mutating func count(_ member: Known, by step: Int) {
         var place = places[member.record.address] ?? Place()
         if member.reads { place.readers += step } else { place.others += step }
+        if member.unpacks { place.unpackers += step }
         // Another process may be there now, which has no dictionary.
         place.agreement = Agreement()
         places[member.record.address] = place.readers + place.others == 0 ? nil : place
     }
 
     func reads(at address: Address) -> Bool { places[address]?.others == 0 }
+
+    /// Whoever is there reads `PackedDigits`.
+    func unpacks(at address: Address) -> Bool { places[address].map { $0.unpackers == $0.readers + $0.others } ?? false }
 
     /// Those that are present and `own`, ascending.
     func actors(with own: ActorID) -> [ActorID] { Set(members.keys).union([own]).sorted() }

@@ -6,7 +6,7 @@ package struct CompressionSettings: Hashable, Sendable {
     /// Whether this node compresses what it sends. It reads what others compress in any case.
     package var isEnabled = false
     /// Of zstd, 1 to 22; see `CompressionLimits.level`.
-    package var level = 3
+    package var level = 5
     /// Where dictionaries are, and the name of the one there to write with.
     package var directory: String?
     package var file: String?

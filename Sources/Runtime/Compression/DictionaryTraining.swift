@@ -14,16 +14,23 @@ struct DictionaryTraining: Sendable {
     /// Nil unless the new one saves a twentieth of what is sent now, on the last messages, which it has not seen: every node has to be
     /// sent it. For the same reason it has the actors only where those save another twentieth.
     func run() -> [UInt8]? {
-        let (seen, unseen) = (samples.dropLast(samples.count / 8), samples.suffix(samples.count / 8))
+        let (seen, unseen) = (samples.dropLast(samples.count / 8).map(Self.packed)[...], samples.suffix(samples.count / 8))
         guard let trained = train(on: seen) else { return nil }
         let codec = BlockCodec(level: level)
         func cost(_ dictionary: CompressionDictionary?) -> Int {
-            unseen.reduce(0) { $0 + (codec.compress($1[...], with: dictionary)?.count ?? $1.count) }
+            unseen.reduce(0) { $0 + (codec.compress($1[...], with: dictionary, packing: true)?.bytes.count ?? $1.count) }
         }
         func beats(_ one: CompressionDictionary, _ other: CompressionDictionary?) -> Bool { cost(one) * 20 < cost(other) * 19 }
         // The trainer takes its content from the first three quarters, so the last one shows what other rows leave to be coded.
         let best = addActors(to: trained, codesFor: seen.suffix(seen.count / 4)).flatMap { beats($0, trained) ? $0 : nil } ?? trained
         return beats(best, rival.flatMap(CompressionDictionary.init)) ? best.bytes : nil
+    }
+
+    /// As zstd will see it. Builds that pack no digits can use such a dictionary too.
+    private static func packed(_ sample: [UInt8]) -> [UInt8] {
+        withUnsafeTemporaryAllocation(byteCount: sample.count, alignment: 1) { room in
+            sample.withUnsafeBytes { PackedDigits.pack($0, into: room).map(Array.init) } ?? sample
+        }
     }
 
     private func train(on samples: ArraySlice<[UInt8]>) -> CompressionDictionary? {

@@ -76,7 +76,7 @@ final class PeerCompression {
     func send(_ message: [UInt8], to address: Address, now: Instant) {
         guard isEnabled, format.kind(of: message) == MessageKind.broadcast.rawValue else { return outlet.transmit(message, to: address) }
         let isWorthIt = message.count >= CompressionLimits.leastBytes && message.count <= messageBytes && peers.reads(at: address)
-        let sent = isWorthIt ? compress(message, with: dictionary(for: address, now: now), now: now) : message
+        let sent = isWorthIt ? compress(message, for: address, now: now) : message
         counted.rawBytes += UInt64(message.count)
         counted.sentBytes += UInt64(sent.count)
         outlet.transmit(sent, to: address)
@@ -88,9 +88,10 @@ final class PeerCompression {
         hasSampled = false
     }
 
-    private func compress(_ message: [UInt8], with dictionary: CompressionDictionary?, now: Instant) -> [UInt8] {
+    private func compress(_ message: [UInt8], for address: Address, now: Instant) -> [UInt8] {
+        let dictionary = dictionary(for: address, now: now)
         sample(message, now: now)
-        return messages.compress(message, with: dictionary, in: format)
+        return messages.compress(message, with: dictionary, packing: peers.unpacks(at: address), in: format)
     }
 
     /// Ours, when the peer has it. Otherwise it is offered now and then.
@@ -138,7 +139,7 @@ final class PeerCompression {
     private func open(_ bytes: [UInt8], from sender: Address, now: Instant) throws(MalformedInput) -> [UInt8]? {
         switch format.kind(of: bytes).flatMap(CompressedFormat.Kind.init) {
         case nil: return bytes
-        case .pieces, .block, .headed:
+        case .pieces, .block, .packedBlock, .headed:
             if let message = try format.decompress(bytes, limit: messageBytes, dictionary: { shelf.use($0, now: now) }) { return message }
             counted.unread += 1
             say(DictionaryWord(kind: .lack, sender: actor), to: sender)

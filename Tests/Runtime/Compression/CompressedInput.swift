@@ -63,6 +63,10 @@ final class CompressedInput {
         case .block:
             let number = withUnsafeBytes(of: name.fingerprint.dictionaryNumber.littleEndian) { Array($0) }
             receive(format.envelope(CompressedFormat.Kind.block.rawValue) + number + bytes)
+            // Few blocks of a fuzzer get past zstd.
+            withUnsafeTemporaryAllocation(byteCount: Self.messageBytes, alignment: 1) { room in
+                bytes.withUnsafeBytes { _ = try? PackedDigits.unpack($0, into: room) }
+            }
         case .session:
             if node.compression.sessions.incoming[session] == nil { node.compression.opened(session, with: peer.record.address) }
             node.compression.arrived(.sessionReceived(session, bytes: bytes), now: now)

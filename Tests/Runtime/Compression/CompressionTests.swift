@@ -99,6 +99,31 @@ import Testing
         #expect(isPlain())
     }
 
+    @Test("compression: digits are packed for those who unpack them and nobody else, also within one event", arguments: [false, true])
+    func packing(hasDictionary: Bool) {
+        let writer = CompressionEnd(1, files: hasDictionary ? chosen : DictionaryFiles())
+        let readers = [CompressionEnd(2), CompressionEnd(3)]
+        for reader in readers {
+            writer.meet(reader.record, unpacks: reader === readers[0])
+            writer.send(rows[0], to: reader)
+        }
+        CompressionEnd.exchange([writer] + readers)
+        var source = DiscoveryRows(hosts: 30, hasRandomIDs: true)
+        let body = source.answer(rows: 20)
+        for reader in readers { writer.compression.send(broadcast(body), to: reader.record.address, now: .zero) }
+        func isPacked(_ bytes: [UInt8]) -> Bool { bytes[3] == 20 || bytes[3] == 16 && bytes[6] >= 0x80 }
+        #expect(writer.sent.map { isPacked($0.message) } == [true, false])
+        CompressionEnd.exchange([writer] + readers)
+        for reader in readers {
+            writer.compression.opened(session, with: reader.record.address)
+            reader.compression.opened(session, with: writer.record.address)
+            let sent = writer.compression.encode(syncEnvelope + body, in: session)
+            #expect(isPacked(sent) == (reader === readers[0]))
+            reader.compression.arrived(.sessionReceived(session, bytes: sent), now: .zero)
+            #expect(reader.messages.last == broadcast(body) && reader.sessionBytes == syncEnvelope + body)
+        }
+    }
+
     @Test("compression: what membership says, and what does not get shorter, goes as it is", arguments: [false, true])
     func asItIs(hasDictionary: Bool) {
         let (writer, reader) = (CompressionEnd(1, files: hasDictionary ? chosen : DictionaryFiles()), CompressionEnd(2))

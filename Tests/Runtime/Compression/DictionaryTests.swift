@@ -133,11 +133,11 @@ import Testing
         #expect(DictionaryTraining(samples: [[1, 2, 3]], rival: nil, level: 3).run() == nil)
     }
 
-    @Test("dictionaries: with the actors of the members single rows take a quarter of their bytes (1,000 hosts)")
-    func manyWriters() throws {
-        var source = DiscoveryRows(hosts: 1_000)
+    @Test("dictionaries: with the actors of the members single rows take a quarter of their bytes (1,000 hosts)", arguments: [false, true])
+    func manyWriters(hasRandomIDs: Bool) throws {
+        var source = DiscoveryRows(hosts: 1_000, hasRandomIDs: hasRandomIDs)
         let samples = (0..<CompressionLimits.samples).map { _ in Array(source.message().dropFirst(Envelope.overhead)) }
-        let trained = try #require(DictionaryTraining(samples: samples, actors: source.actors, rival: nil, level: 3).run())
+        let trained = try #require(DictionaryTraining(samples: samples, actors: source.actors, rival: nil, level: 5).run())
         let (writer, reader) = (CompressionEnd(1), CompressionEnd(2, isEnabled: false))
         writer.meet(reader.record)
         writer.compression.trained(trained, now: .zero)

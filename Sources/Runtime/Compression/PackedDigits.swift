@@ -1,0 +1,144 @@
+import Glibc
+import PatinaProtocol
+
+/// Takes UUIDs and other long runs of hexadecimal digits out of bytes, and puts them behind, two digits to a byte: `docs/compression.md`,
+/// "On the wire".
+///
+/// Ids of tasks, containers and images are random, and most of what zstd leaves of a row. It has one code for digits and all other bytes,
+/// and must refer to the text before an id and to the text behind it separately. Without the id they are one text that it has seen.
+enum PackedDigits {
+    /// Stands where a run was, before a byte that says its form. No text in UTF-8 has it.
+    private static let mark: UInt8 = 0xF8
+    /// A form is the bytes that the digits make, or one of these.
+    private static let markItself: UInt8 = 0
+    private static let uuid: UInt8 = 1
+    /// Added to a form: the letters are capitals.
+    private static let capitals: UInt8 = 0x80
+    /// Digits of a run. Shorter ones are mostly numbers, which have their first digits in common.
+    private static let leastDigits = 12
+    private static let mostDigits = 254
+    private static let uuidCharacters = 36
+
+    private struct Run {
+        var places: Range<Int>
+        var form: UInt8
+    }
+
+    // MARK: Packing
+
+    /// Nil when there is no run, or the bytes do not get fewer.
+    ///
+    /// - Parameter room: at least as long as the bytes. The result is a part of it.
+    static func pack(_ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer? {
+        var next = run(in: bytes, from: 0)
+        guard next != nil, let source = bytes.baseAddress, let target = room.baseAddress else { return nil }
+        // The text grows from the front, and the digits from the back.
+        var (read, front, back) = (0, 0, bytes.count)
+        while read < bytes.count {
+            let end = next?.places.lowerBound ?? bytes.count
+            let plain = countBeforeMark(source + read, end - read)
+            guard plain < back - front else { return nil }
+            (target + front).copyMemory(from: source + read, byteCount: plain)
+            (read, front) = (read + plain, front + plain)
+            guard read < bytes.count else { break }
+            let run = read == end ? next : nil
+            let form = run?.form ?? markItself
+            back -= packedBytes(of: form)
+            guard front + 2 < back else { return nil }
+            (room[front], room[front + 1]) = (mark, form)
+            front += 2
+            for place in back..<back + packedBytes(of: form) {
+                if bytes[read] == UInt8(ascii: "-") { read += 1 }
+                room[place] = value(ofDigit: bytes[read]) << 4 | value(ofDigit: bytes[read + 1])
+                read += 2
+            }
+            if run == nil { read += 1 } else { next = Self.run(in: bytes, from: read) }
+        }
+        (target + front).copyMemory(from: target + back, byteCount: bytes.count - back)
+        return UnsafeRawBufferPointer(rebasing: room[..<(front + bytes.count - back)])
+    }
+
+    /// The first run that begins at `start` or later. Any of them has twelve digits in a row, so most bytes are not looked at.
+    private static func run(in bytes: UnsafeRawBufferPointer, from start: Int) -> Run? {
+        var look = start + leastDigits - 1
+        while look < bytes.count {
+            var (first, end) = (look, look)
+            if isDigit(bytes[look]) {
+                while first > look - leastDigits + 1, isDigit(bytes[first - 1]) { first -= 1 }
+                while end < min(bytes.count, first + mostDigits), isDigit(bytes[end]) { end += 1 }
+            }
+            if end - first >= leastDigits, let run = run(around: first..<end, in: bytes, from: start) { return run }
+            look = max(look, end) + leastDigits
+        }
+        return nil
+    }
+
+    private static func run(around digits: Range<Int>, in bytes: UnsafeRawBufferPointer, from start: Int) -> Run? {
+        let first = digits.lowerBound + leastDigits - uuidCharacters
+        let isUUID =
+            first >= start
+            && (0..<uuidCharacters - leastDigits).allSatisfy {
+                isDashOfUUID(at: $0) ? bytes[first + $0] == UInt8(ascii: "-") : isDigit(bytes[first + $0])
+            }
+        // The length that stands before a text may look like a digit.
+        let places = isUUID ? first..<first + uuidCharacters : digits.dropFirst(digits.count & 1)
+        var (small, capital): (UInt8, UInt8) = (0, 0)
+        for place in places {
+            let isLetter = bytes[place] >> 6
+            small |= isLetter & bytes[place] >> 5
+            capital |= isLetter & ~(bytes[place] >> 5)
+        }
+        guard small != capital else { return nil }
+        return Run(places: places, form: (isUUID ? uuid : UInt8(places.count / 2)) | (capital == 0 ? 0 : capitals))
+    }
+
+    // MARK: Unpacking
+
+    /// - Returns: a part of `room`.
+    /// - Throws: when the bytes are cut short, or stand for more than there is room.
+    static func unpack(
+        _ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer
+    ) throws(MalformedInput) -> UnsafeRawBufferPointer {
+        var (front, back, written) = (0, bytes.count, 0)
+        while front < back, let source = bytes.baseAddress, let target = room.baseAddress {
+            let plain = countBeforeMark(source + front, back - front)
+            guard plain <= room.count - written else { throw MalformedInput("more than \(room.count) bytes") }
+            (target + written).copyMemory(from: source + front, byteCount: plain)
+            (front, written) = (front + plain, written + plain)
+            guard front < back else { break }
+            guard front + 2 <= back, case let form = bytes[front + 1], case let count = packedBytes(of: form), front + 2 + count <= back
+            else { throw MalformedInput("truncated: packed digits are not whole") }
+            (front, back) = (front + 2, back - count)
+            let (isUUID, start) = (form & ~capitals == uuid, written)
+            guard (isUUID ? uuidCharacters : max(1, 2 * count)) <= room.count - written else {
+                throw MalformedInput("more than \(room.count) bytes")
+            }
+            if count == 0 { (room[written], written) = (mark, written + 1) }
+            let digits: StaticString = form & capitals == 0 ? "0123456789abcdef" : "0123456789ABCDEF"
+            for place in back..<back + count {
+                if isUUID, isDashOfUUID(at: written - start) { (room[written], written) = (UInt8(ascii: "-"), written + 1) }
+                (room[written], room[written + 1]) = (digits.utf8Start[Int(bytes[place] >> 4)], digits.utf8Start[Int(bytes[place] & 15)])
+                written += 2
+            }
+        }
+        return UnsafeRawBufferPointer(rebasing: room[..<written])
+    }
+
+    // MARK: Characters
+
+    private static func packedBytes(of form: UInt8) -> Int { form & ~capitals == uuid ? 16 : Int(form & ~capitals) }
+
+    private static func countBeforeMark(_ bytes: UnsafeRawPointer, _ count: Int) -> Int {
+        memchr(bytes, CInt(mark), count).map { UnsafeRawPointer($0) - bytes } ?? count
+    }
+
+    private static func isDashOfUUID(at place: Int) -> Bool { place == 8 || place == 13 || place == 18 || place == 23 }
+
+    /// Without a branch on whether it is a letter, which nobody could foresee.
+    private static func isDigit(_ byte: UInt8) -> Bool {
+        let place = byte &- UInt8(ascii: "0")
+        return place < 64 && (0x007E_0000_007E_03FF as UInt64) &>> UInt64(place) & 1 == 1
+    }
+
+    private static func value(ofDigit digit: UInt8) -> UInt8 { (digit & 15) &+ 9 &* (digit >> 6) }
+}

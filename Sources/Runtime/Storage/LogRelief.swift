@@ -17,16 +17,14 @@ struct LogRelief: Sendable {
 
     private enum Hold: Sendable { case wanted, held, released }
 
-    private let limitPages: Int
-    private var nextPages: Int
+    private var bound: ReliefBound
     private let writer: WriterThread
     private let readers: ReaderPool
     private let subscriptions: SubscriptionThread
 
     /// - Parameter warningBytes: of a log that is warned of. Nothing is done about one of less than four times that.
     init(warningBytes: Int64, writer: WriterThread, readers: ReaderPool, subscriptions: SubscriptionThread) {
-        limitPages = 4 * Int(warningBytes / CheckpointThread.pageBytes)
-        nextPages = limitPages
+        bound = ReliefBound(limitPages: 4 * Int(warningBytes / CheckpointThread.pageBytes))
         self.writer = writer
         self.readers = readers
         self.subscriptions = subscriptions
@@ -36,8 +34,7 @@ struct LogRelief: Sendable {
     mutating func relieve(
         after outcome: Checkpointer.Outcome, _ checkpointer: Checkpointer, _ logger: Logger
     ) throws(StoreError) -> Checkpointer.Outcome {
-        if outcome.logPages < limitPages { nextPages = limitPages }
-        guard outcome.logPages >= nextPages, !isEnding else { return outcome }
+        guard bound.isReached(by: checkpointer.log, pages: outcome.logPages), !isEnding else { return outcome }
         let hold = Monitor(Hold.wanted)
         subscriptions.longQueries?.pause(true)
         defer {
@@ -65,8 +62,7 @@ struct LogRelief: Sendable {
                 if left.waitingPages == 0 { break }
             }
         }
-        // It is of no use against another program that reads: then ours are not ended again at once.
-        nextPages = max(limitPages, left.logPages + left.logPages / 4)
+        bound.relieved(leaving: left.logPages)
         logger.warning(
             "the write-ahead log is too long to wait for queries: those that held it back were ended (perf.wal_threshold_mb)",
             metadata: ["pages": "\(outcome.logPages)", "queries": "\(ended)", "waiting": "\(left.waitingPages)"])

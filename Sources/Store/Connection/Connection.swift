@@ -30,6 +30,8 @@ package final class Connection {
     let interrupter: Interrupter
     /// Nil where SQLite gets all the locks that it asks for.
     private(set) var writerLocks: WriterLocks?
+    /// The database is neither in memory nor on a simulated disk.
+    let isOfSystemFile: Bool
     private var isClosed = false
 
     /// The function that the guards of replicated tables call: only our connections define it, so that a plain `sqlite3` that
@@ -70,6 +72,7 @@ package final class Connection {
             vfs = "memdb"
             flags |= SQLITE_OPEN_URI | SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         }
+        isOfSystemFile = if case .file = location { true } else { false }
         clockWatch = watchesClock ? ClockWatch(below: vfs) : nil
         if let clockWatch { vfs = clockWatch.name }
         userStatements = StatementCache(limit: userStatementLimit)
@@ -83,7 +86,7 @@ package final class Connection {
         }
         handle = opened
         interrupter = Interrupter(opened)
-        if case .file = location, joinsLogWrites { writerLocks = databaseFile.flatMap { WriterLocks($0) } }
+        if isOfSystemFile, joinsLogWrites { writerLocks = databaseFile.flatMap { WriterLocks($0) } }
         // Debian's SQLite overwrites each page that becomes free with zeros, in the log and in the database, unless it is told not to.
         if !readOnly { try execute("PRAGMA secure_delete = FAST") }
         if !readOnly || definesGuard {

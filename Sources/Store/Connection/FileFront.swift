@@ -21,7 +21,7 @@ struct FileFront<State> {
         nonmutating _modify { yield &rest.pointee.state }
     }
 
-    /// - Parameter change: replaces methods. One of them must be `xClose`, by one that calls `close`.
+    /// - Parameter change: replaces methods. One of them must be `xClose`, by one that calls `close`, unless it is removed before.
     @discardableResult
     init(before file: UnsafeMutablePointer<sqlite3_file>, _ state: State, change: (inout sqlite3_io_methods) -> Void) {
         let below: UnsafePointer<sqlite3_io_methods> = file.pointee.pMethods
@@ -37,6 +37,14 @@ struct FileFront<State> {
     init(of file: UnsafeMutablePointer<sqlite3_file>?) {
         guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite names a file that is open") }
         memory = UnsafeMutableRawPointer(mutating: methods)
+    }
+
+    /// Calls the methods below as if this front were not there: they may be another front's, which is found by way of the file.
+    func steppingAside(_ file: UnsafeMutablePointer<sqlite3_file>?, _ body: (UnsafePointer<sqlite3_io_methods>) -> Int32) -> Int32 {
+        let own = file?.pointee.pMethods
+        file?.pointee.pMethods = below
+        defer { file?.pointee.pMethods = own }
+        return body(below)
     }
 
     /// Gives the file its methods back. This front must not be used afterwards.

@@ -280,10 +280,12 @@ private let openFile:
         return SQLITE_OK
     }
 
-private func writer(_ file: UnsafeMutablePointer<sqlite3_file>?) -> LogWriter {
+private func writer(_ file: UnsafeMutablePointer<sqlite3_file>?) -> LogWriter { uncountedWriter(file).takeUnretainedValue() }
+
+private func uncountedWriter(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unmanaged<LogWriter> {
     let data = file?.withMemoryRebound(to: patina_vfs_file.self, capacity: 1) { $0.pointee.handle }
     guard let data else { preconditionFailure("an open log has its writer") }
-    return Unmanaged<LogWriter>.fromOpaque(data).takeUnretainedValue()
+    return .fromOpaque(data)
 }
 
 /// Hands down what was put together, then does `body` to the file below.
@@ -309,7 +311,8 @@ private func makeLogMethods() -> sqlite3_io_methods {
     }
     methods.xWrite = { file, bytes, size, offset in
         guard let bytes else { return SQLITE_IOERR | 3 << 8 }
-        return writer(file).write(bytes, Int(size), at: offset)
+        // Twice for each page, so without counting references.
+        return uncountedWriter(file)._withUnsafeGuaranteedRef { $0.write(bytes, Int(size), at: offset) }
     }
     methods.xRead = { file, bytes, size, offset in
         flushed(file) { log, below in

@@ -11,6 +11,8 @@ package final class PreparedStatement {
     /// What was changed in a user's text before it was compiled.
     var dateCalls: [DateCalls.Change] = []
     private var borrowsLarge = false
+    /// `columnNames`, until SQLite compiles the statement anew.
+    @exclusivity(unchecked) private var knownNames: (compilations: Int32, names: [String])?
     /// For a user's INSERT that may leave keys to the database.
     var keylessInsert: KeylessInsert?
 
@@ -165,8 +167,11 @@ package final class PreparedStatement {
     /// How often SQLite has compiled the statement anew by itself, because the schema had changed.
     var compilations: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
     var columnNames: [String] {
-        let names = (0..<columnCount).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
-        return dateCalls.isEmpty ? names : names.map { DateCalls.name($0, dateCalls) }
+        if let known = knownNames, known.compilations == compilations { return known.names }
+        let given = (0..<columnCount).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
+        let names = dateCalls.isEmpty ? given : given.map { DateCalls.name($0, dateCalls) }
+        knownNames = (compilations, names)
+        return names
     }
     /// The text that was compiled for a user's.
     func compiledText(of sql: String) -> String { dateCalls.isEmpty ? sql : self.sql }

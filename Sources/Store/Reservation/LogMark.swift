@@ -91,17 +91,24 @@ struct LogIndex {
         // One bit for each of them rules most other pages out.
         var bits = SIMD8<UInt64>.zero
         for page in pages { bits[Int(page >> 6 & 7)] |= 1 << UInt64(page & 63) }
+        forEachPage(in: range) { frame, page in
+            if bits[Int(page >> 6 & 7)] >> UInt64(page & 63) & 1 != 0, pages.contains(page) { found.append((frame, page)) }
+        }
+        return found
+    }
+
+    /// Calls `body` with frames and their pages, ascending. It ends early where the index cannot be read.
+    @inline(__always)
+    func forEachPage(in range: Range<UInt32>, _ body: (_ frame: UInt32, _ page: UInt32) -> Void) {
         var frame = Int(range.lowerBound)
         while frame < range.upperBound {
             let (number, first) = (frame + Self.headerSlots).quotientAndRemainder(dividingBy: Self.regionSlots)
             guard let region = Self.region(Int32(number), of: file) else { break }
             for slot in first..<min(Self.regionSlots, first + Int(range.upperBound) - frame) {
-                let page = region.load(fromByteOffset: 4 * slot, as: UInt32.self)
-                if bits[Int(page >> 6 & 7)] >> UInt64(page & 63) & 1 != 0, pages.contains(page) { found.append((UInt32(frame), page)) }
+                body(UInt32(frame), region.load(fromByteOffset: 4 * slot, as: UInt32.self))
                 frame += 1
             }
         }
-        return found
     }
 
     /// The page that a frame holds; a hint as well.

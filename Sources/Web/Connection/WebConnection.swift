@@ -145,7 +145,8 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     // MARK: Under the lock
 
     private func makeSession(_ version: Preface.Version) -> any WebSession {
-        let wake: @Sendable () -> Void = { [weak transport] in transport?.wake() }
+        // Not weakly: each reference to an object that has a weak one is counted the slow way. A socket lets go of this when it closes.
+        let wake: @Sendable () -> Void = { [transport] in transport.wake() }
         let session: any WebSession =
             switch version {
             case .http1: HTTP1Session(outbox: outbox, limits: limits, handler: handler, budget: budget, wake: wake)

@@ -17,6 +17,10 @@ struct StoreScale {
     let hasLookaside: Bool
     /// Sorts and changed pages for which the cache has no room go to the disk.
     let spills: Bool
+    /// Bytes of a block that the maker of a copy aims for, and of the rows that its taker stages in one transaction: half of what may be
+    /// on its way, so that the link is busy meanwhile.
+    let copyBlockBytes: Int
+    let copyStepBytes: Int
 }
 
 extension StoreOptions {
@@ -25,12 +29,13 @@ extension StoreOptions {
         if simulated {
             StoreScale(
                 pageBytes: 1_024, writerCacheKiB: 32, readerCacheKiB: 64, writerStatements: 8, readerStatements: 4, busyMilliseconds: 0,
-                checkpointPages: 200, unfoldedClocks: min(unfoldedClocks, 1_024), hasLookaside: false, spills: false)
+                checkpointPages: 200, unfoldedClocks: min(unfoldedClocks, 1_024), hasLookaside: false, spills: false,
+                copyBlockBytes: 16 << 10, copyStepBytes: 16 << 10)
         } else {
             StoreScale(
                 pageBytes: 4_096, writerCacheKiB: cacheKiB, readerCacheKiB: min(cacheKiB, readerCacheKiB), writerStatements: 128,
                 readerStatements: 64, busyMilliseconds: 5_000, checkpointPages: 1_000, unfoldedClocks: unfoldedClocks, hasLookaside: true,
-                spills: true)
+                spills: true, copyBlockBytes: 256 << 10, copyStepBytes: 2 << 20)
         }
     }
 }

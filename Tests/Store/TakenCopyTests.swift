@@ -6,35 +6,6 @@ import Testing
 
 @testable import PatinaStore
 
-extension Store {
-    fileprivate func ask(_ task: CopyTask) -> CopyResult? { perform(.read(ReadRequest(copy: task))).copy }
-
-    fileprivate func makeCopy() throws -> [UInt8] {
-        guard case .made(let count, true)? = ask(.make(isFirst: true)), case .piece(let bytes)? = ask(.read(offset: 0, count: Int(count)))
-        else { throw StoreError.noCopy("\(String(describing: ask(.make(isFirst: true))))") }
-        return bytes
-    }
-
-    /// Nil when it is installed; else why not.
-    fileprivate func refusal(of copy: [UInt8]) -> String? {
-        _ = ask(.write(offset: 0, copy))
-        var told = ledger
-        switch ask(.install) {
-        case .installed(let changes):
-            for change in changes { told.apply(change) }
-            return told.fingerprint == ledger.fingerprint ? nil : "the node is told another ledger"
-        case .refused(let reason): return reason
-        case let other: return "failed: \(String(describing: other)), \(String(describing: failure))"
-        }
-    }
-
-    /// Gives it all versions of another store.
-    fileprivate func learn(from other: Store) throws {
-        let (chunks, empties, _) = try other.serve(other.ledger.actors.map { .versions($0, 1...other.ledger.head(of: $0)) })
-        take(chunks, empties)
-    }
-}
-
 @Suite struct TakenCopyTests {
     private static let tables = [
         "CREATE TABLE a (id INTEGER PRIMARY KEY NOT NULL, n INTEGER CHECK (n <> 13), t TEXT DEFAULT 'x');",

@@ -9,6 +9,8 @@ import multiprocessing.synchronize
 import os
 import pathlib
 import shutil
+import subprocess
+import sys
 import tempfile
 import time
 from multiprocessing.connection import Connection
@@ -20,37 +22,40 @@ SCHEMA = """
 CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, name TEXT, number INTEGER, payload TEXT);
 CREATE TABLE u (id INTEGER PRIMARY KEY NOT NULL, v TEXT);
 """
+# As tables of services are: a key that is no rowid and comes in no order, and another index.
+INDEXED = SCHEMA.replace("id INTEGER PRIMARY KEY NOT NULL, name TEXT,", "id INTEGER, name TEXT PRIMARY KEY NOT NULL,")
+INDEXED += "CREATE INDEX t_id ON t (id);"
 BATCH = 10_000
 ROW_BYTES = 430
 PAUSE = 0.005
 # Rows by which the new node is seen to have all. Looking at more would map its file into the memory that is measured.
 SAMPLES = 64
 PATIENCE = 3_600
-WAYS = ("copy", "aside", "versions")
+WAYS = ("copy", "indexed", "aside", "versions")
 
 
 class Writer:
     """Writes single rows and notes how long each takes. A process, so that it never waits for this interpreter."""
 
-    def __init__(self, agent: Agent) -> None:
+    def __init__(self, agent: Agent, pause: float = PAUSE) -> None:
         self.ended = multiprocessing.Event()
         self.results, theirs = multiprocessing.Pipe(duplex=False)
-        multiprocessing.Process(target=self.run, args=(agent.api_port, self.ended, theirs), daemon=True).start()
+        multiprocessing.Process(target=self.run, args=(agent.api_port, pause, self.ended, theirs), daemon=True).start()
 
     @staticmethod
-    def run(port: int, ended: multiprocessing.synchronize.Event, results: Connection) -> None:
-        client, times = Client(port, 120), []
+    def run(port: int, pause: float, ended: multiprocessing.synchronize.Event, results: Connection) -> None:
+        client, times = Client(port, PATIENCE), []
         while not ended.is_set():
             began = time.monotonic()
             client.execute(f"INSERT INTO u VALUES ({time.time_ns()}, 'x')")
             times.append(time.monotonic() - began)
-            time.sleep(PAUSE)
+            time.sleep(pause)
         results.send(times)
 
-    def end(self) -> float:
-        """The 99th percentile, in seconds."""
+    def end(self, share: int = 99) -> float:
+        """That percentile, in seconds."""
         self.ended.set()
-        return percentile(self.results.recv(), 99)
+        return percentile(self.results.recv(), share)
 
 
 def disk_speed(size: int) -> float:
@@ -63,13 +68,26 @@ def disk_speed(size: int) -> float:
         return written / (time.monotonic() - began)
 
 
-def filled(workspace: Workspace, rows: int, lines: str) -> Agent:
+def narrow_link(megabits: int) -> None:
+    """Goes on in a network of its own, whose loopback carries so much of UDP. Clients, which speak TCP, are not held up."""
+    if "PATINA_OWN_NETWORK" not in os.environ:
+        os.execvpe("unshare", ["unshare", "--map-root-user", "--net", sys.executable, *sys.argv], {**os.environ, "PATINA_OWN_NETWORK": "1"})
+    for command in (
+        "ip link set lo mtu 1500 up", "tc qdisc add dev lo root handle 1: htb",
+        f"tc class add dev lo parent 1: classid 1:1 htb rate {megabits}mbit burst 256k cburst 256k quantum 65536",
+        "tc filter add dev lo parent 1: protocol ip u32 match ip protocol 17 0xff flowid 1:1",
+    ):
+        subprocess.run(command.split(), check=True)
+
+
+def filled(workspace: Workspace, rows: int, lines: str, schema: str = SCHEMA) -> Agent:
     """A giver that has stopped, so that its rows are on the disk before anything is timed."""
-    giver = Agent(workspace, "giver", schema=SCHEMA, lines=lines).start()
+    giver = Agent(workspace, "giver", schema=schema, lines=lines).start()
     client = giver.client(120)
+    name = "'row ' || i" if schema == SCHEMA else "hex(randomblob(8))"
     for first in range(0, rows, BATCH):
         numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {min(first + BATCH, rows) - 1})"
-        client.execute(f"{numbers} INSERT INTO t SELECT i, 'row ' || i, i, hex(randomblob(180)) FROM n")
+        client.execute(f"{numbers} INSERT INTO t SELECT i, {name}, i, hex(randomblob(180)) FROM n")
     giver.terminate(60)
     return giver
 
@@ -86,19 +104,20 @@ def start_aside(taker: Agent, memory: pathlib.Path) -> None:
         group.write_text("19")
 
 
-def join(patina: str, rows: int, way: str, quiet: float, disk: float) -> list[str]:
-    """One line of the table."""
+def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[str]:
+    """One line of the table. The limit is the speed of the link or of the disk, in bytes a second."""
     workspace = Workspace(patina)
     memory = pathlib.Path(tempfile.mkdtemp(prefix="patina-copy-", dir="/dev/shm")) if way == "aside" else None
     lines = "copy_above_mb = 0" if way == "versions" else ""
+    schema = INDEXED if way == "indexed" else SCHEMA
     try:
-        giver = filled(workspace, rows, lines)
+        giver = filled(workspace, rows, lines, schema)
         size = giver.database.stat().st_size
         writer = Writer(giver.start())
         time.sleep(quiet)
         alone = writer.end()
 
-        taker = Agent(workspace, "taker", [giver], schema=SCHEMA, lines=lines)
+        taker = Agent(workspace, "taker", [giver], schema=schema, lines=lines)
         samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
         found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
         writer, began = Writer(giver), time.monotonic()
@@ -107,15 +126,16 @@ def join(patina: str, rows: int, way: str, quiet: float, disk: float) -> list[st
         else:
             taker.start(wait=False)
         wait_until(taker.answers, 20, "the new node answers")
-        client = taker.client(120)
+        client, own = taker.client(120), Writer(taker, pause=0.1)
         wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=0.02)
         took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
+        waited = own.end(100)
         wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)
         by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
-        share = "" if memory else f"{size / took / disk:.0%} of {disk / 1e6:.0f} MB/s"
+        share = f"{size / took / limit:.0%} of {limit / 1e6:.0f} MB/s"
         return [
-            f"{by}, aside" if memory else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", f"{size / took / 1e6:.0f} MB/s", share,
-            f"{peak / 2**20:.0f} MiB", milliseconds(giving), milliseconds(alone)]
+            f"{by}, {way}" if way in ("aside", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", share,
+            f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", milliseconds(giving), milliseconds(alone)]
     finally:
         workspace.close()
         if memory:
@@ -125,20 +145,23 @@ def join(patina: str, rows: int, way: str, quiet: float, disk: float) -> list[st
 def main() -> None:
     parsed = arguments(
         __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(5.0, "seconds for which the giver writes alone"),
+        link=(0, "Mbit/s between the agents, with `unshare` and `tc`; 0: as fast as loopback is"),
         ways=(",".join(WAYS), "the lines of the table; `aside` needs three times the database in /dev/shm"))
     ways = parsed.ways.split(",")
     if not set(ways) <= set(WAYS):
         raise SystemExit(f"--ways takes some of {','.join(WAYS)}")
+    if parsed.link:
+        narrow_link(parsed.link)
     # Before all else: the disk is busy with that file for a while after it is gone.
-    disk = disk_speed(parsed.rows * ROW_BYTES)
+    limit = min(disk_speed(parsed.rows * ROW_BYTES), parsed.link * 1e6 / 8 or float("inf"))
     print_fragment(
         "A new node",
         f"Two agents on loopback ({machine()}). One has {parsed.rows:,} rows, written {BATCH:,} at a time, and writes a single row every "
         f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows. Both share "
         "disk and processors; *aside*, the new node has its database in memory and the lowest priority. The disk's speed is that of one "
         "file of the same size, written in a row and synced.",
-        ["by", "database", "time", "speed", "of the disk's", "peak memory", "giver's write p99", "without a new node"],
-        [join(parsed.patina, parsed.rows, way, parsed.quiet, disk) for way in ways])
+        ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's write p99", "without a new node"],
+        [join(parsed.patina, parsed.rows, way, parsed.quiet, limit) for way in ways])
 
 
 if __name__ == "__main__":

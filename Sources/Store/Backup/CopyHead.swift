@@ -84,6 +84,13 @@ struct CopyHead {
             tables.append(table)
         }
     }
+
+    /// Of a block of rows or tombstones: the place of its table here, and where its records begin.
+    func table(of block: [UInt8]) throws(StoreError) -> (place: Int, first: Int) {
+        var reader = ByteReader(block.dropFirst())
+        guard let place = try? reader.readVarint(), place < UInt64(tables.count) else { throw .damagedCopy("a block is of no table") }
+        return (Int(place), block.count - reader.remaining)
+    }
 }
 
 extension Catalog {
@@ -115,11 +122,11 @@ extension ClockTables {
     func checkPlainForCopy() throws(StoreError) {
         guard catalog.lost.isEmpty else { throw .noCopy("another program has dropped or renamed a replicated table") }
         guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .noCopy("a table is paused") }
-        for (table, reason) in [
+        for (rows, reason) in [
             ("__patina_thin", "versions lack what was dropped from the schema"),
-            ("__patina_cleanup", "what was dropped from the schema is being cleared away"),
+            ("__patina_cleanup WHERE instr(name, '\(StagedTable.prefix)') <> 1", "what was dropped from the schema is being cleared away"),
             ("__patina_held", "values are held beside their tables"), ("__patina_held_rows", "rows are held beside their tables"),
-        ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(table))") != 0 {
+        ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(rows))") != 0 {
             throw .noCopy(reason)
         }
     }

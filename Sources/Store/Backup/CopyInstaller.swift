@@ -1,10 +1,10 @@
 import PatinaProtocol
 
-/// Writes the records of a copy into emptied tables, within the open transaction, with the numbers that sites, tables and columns have
+/// Writes the records of a copy into their tables, within the open transaction, with the numbers that sites, tables and columns have
 /// here. The copy is a stranger's word: every record is read, and none is stored that the store would take for damage later.
 struct CopyInstaller {
     private struct Target {
-        let table: Table
+        var table: Table
         /// For each of the giver's numbers of columns the one here; -1 for one that it has dropped.
         let recordNumbers: [Int]
         /// Of a row: rowid, where it is not the key; key; values in the giver's order.
@@ -36,9 +36,8 @@ struct CopyInstaller {
     private let store: Store
     private let head: CopyHead
     private let spool: CopySpool
-    private let start: CopySpool.Place
     /// By the giver's site numbers, by the places of tables in the head, and by the giver's ids of tables.
-    private var sites: [Int] = []
+    private(set) var sites: [Int] = []
     private var targets: [Target] = []
     private var tablesByID: [Int64: Table] = [:]
     private var inserts: Inserts?
@@ -46,10 +45,12 @@ struct CopyInstaller {
     private var newest: UInt64 = 0
     private var hasHashedKeys = false
 
-    /// - Parameter start: of the block behind the head.
-    init(_ head: CopyHead, _ spool: CopySpool, from start: CopySpool.Place, into store: Store) throws(StoreError) {
-        (self.store, self.head, self.spool, self.start) = (store, head, spool, start)
-        for (actor, complete) in head.sites {
+    /// - Parameters:
+    ///   - spool: of blocks behind the head.
+    ///   - known: `sites` of an earlier one.
+    init(_ head: CopyHead, _ spool: CopySpool, sites known: [Int]? = nil, into store: Store) throws(StoreError) {
+        (self.store, self.head, self.spool, sites) = (store, head, spool, known ?? [])
+        for (actor, complete) in head.sites.dropFirst(sites.count) {
             guard complete.max ?? 0 <= store.numbers.accepted(of: actor) else { throw .damagedCopy("it has versions over the limit") }
             sites.append(try store.sites.makeOrdinal(of: actor, store.connection))
         }
@@ -101,7 +102,7 @@ struct CopyInstaller {
         for (site, entry) in zip(sites, head.sites) { given[site] = entry.complete }
         let own = store.ownSite
         guard !given[own].isEmpty else { return given }
-        var (same, place) = (IntervalSet(), start)
+        var (same, place) = (IntervalSet(), CopySpool.Place())
         while case (.versions, let block) = try spool.block(at: &place) {
             try Self.forEachRecord(of: block) { reader in
                 let (theirs, _) = try readVersion(&reader)
@@ -206,7 +207,7 @@ struct CopyInstaller {
     // MARK: All blocks
 
     mutating func run() throws(StoreError) {
-        var (place, hasLeftVersions) = (start, false)
+        var (place, hasLeftVersions) = (CopySpool.Place(), false)
         while true {
             let (kind, block) = try spool.block(at: &place)
             // Those behind others were not looked at by `versionsToTake`.
@@ -216,11 +217,8 @@ struct CopyInstaller {
             case .versions: try Self.forEachRecord(of: block) { try writeVersion(&$0) }
             case .pages: try Self.forEachRecord(of: block) { try writePage(&$0) }
             case .rows, .tombstones:
-                var reader = ByteReader(block.dropFirst())
-                guard let index = try? reader.readVarint(), index < UInt64(targets.count) else {
-                    throw .damagedCopy("a block is of no table")
-                }
-                let (target, first) = (targets[Int(index)], block.count - reader.remaining)
+                let (index, first) = try head.table(of: block)
+                let target = targets[index]
                 if kind == .rows {
                     try writeRows(block, from: first, target)
                 } else {
@@ -247,6 +245,19 @@ struct CopyInstaller {
     }
 
     // MARK: Rows
+
+    /// The table here for a place in the head.
+    func table(at place: Int) -> Table { targets[place].table }
+
+    /// Writes blocks of rows to the one that stands in for their table.
+    mutating func write(rows blocks: [[UInt8]], to stage: StagedTable) throws(StoreError) {
+        let table = Table(stage.description, mayHaveTombstones: false, connection: store.connection)
+        for block in blocks {
+            let (place, first) = try head.table(of: block)
+            targets[place].table = table
+            try writeRows(block, from: first, targets[place])
+        }
+    }
 
     private mutating func statements(of target: Target, blockBytes: Int) throws(StoreError) -> Inserts {
         if let inserts, inserts.table === target.table { return inserts }

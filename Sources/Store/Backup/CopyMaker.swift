@@ -13,13 +13,14 @@ final class CopyMaker {
 
     private let clocks: ClockTables
     private let spool: CopySpool
+    private let blockBytes: Int
     private var parts: ArraySlice<Part>
     private var statement: PreparedStatement?
     @exclusivity(unchecked) private var block: [UInt8] = []
     @exclusivity(unchecked) private var key: [UInt8] = []
 
     /// - Parameter clocks: of a snapshot that stays open until the last step.
-    init(_ clocks: ClockTables, into spool: CopySpool) throws(StoreError) {
+    init(_ clocks: ClockTables, into spool: CopySpool, blockBytes: Int) throws(StoreError) {
         try clocks.checkPlainForCopy()
         try spool.append(block: try CopyHead(clocks).block)
         var parts = [
@@ -31,7 +32,7 @@ final class CopyMaker {
             let tombstones = "SELECT key, length, site, version, sequence FROM \(quoted(table.tombstoneTable)) ORDER BY key"
             parts.append(Part(kind: .tombstones, table: index, sql: tombstones))
         }
-        (self.clocks, self.spool, self.parts) = (clocks, spool, parts[...])
+        (self.clocks, self.spool, self.blockBytes, self.parts) = (clocks, spool, blockBytes, parts[...])
     }
 
     /// Rowid, clock record, key, values. A clock that is found by key is looked up later.
@@ -53,7 +54,7 @@ final class CopyMaker {
             block.append(part.kind.rawValue)
             if let index = part.table { appendVarint(UInt64(index), to: &block) }
             let start = block.count
-            while block.count < CopySpool.blockBytes {
+            while block.count < blockBytes {
                 guard try statement.step() else {
                     if let table, part.kind == .tombstones { try appendUnfoldedTombstones(of: table) }
                     self.statement = nil

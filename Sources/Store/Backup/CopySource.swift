@@ -4,7 +4,7 @@ import PatinaProtocol
 /// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
 package final class CopySource {
     private let location: StoreLocation
-    private let busyMilliseconds: CInt
+    private let scale: StoreScale
     private var spool: CopySpool?
     /// While the copy is not whole.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
@@ -14,7 +14,7 @@ package final class CopySource {
 
     init(_ location: StoreLocation, _ options: StoreOptions) {
         self.location = location
-        busyMilliseconds = options.scale.busyMilliseconds
+        scale = options.scale
     }
 
     deinit { endMaking() }
@@ -56,13 +56,13 @@ package final class CopySource {
             self.spool = spool
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
-                    let maker = try CopyMaker(clocks, into: spool)
+                    let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
                     while try !maker.step() {}
                 }
                 return .made(bytes: spool.count, isWhole: true)
             }
             let (reader, clocks) = try beginReading()
-            do throws(StoreError) { making = (try CopyMaker(clocks, into: spool), reader) } catch {
+            do throws(StoreError) { making = (try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes), reader) } catch {
                 Self.end(reader)
                 throw error
             }
@@ -135,7 +135,7 @@ package final class CopySource {
     private func beginReading() throws(StoreError) -> (ReaderClocks, ClockTables) {
         let reader = ReaderClocks(try Connection(location, readOnly: true, userStatementLimit: 0))
         do throws(StoreError) {
-            sqlite3_busy_timeout(reader.connection.handle, busyMilliseconds)
+            sqlite3_busy_timeout(reader.connection.handle, scale.busyMilliseconds)
             try reader.connection.statement(.beginReading).run()
             let clocks = try reader.current()
             try clocks.refresh(fromStart: true)

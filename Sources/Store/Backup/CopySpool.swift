@@ -18,8 +18,7 @@ final class CopySpool {
         fileprivate var sum = Fingerprint.zero
     }
 
-    /// Bytes of a block that a maker aims for, and of any block: a larger row ends the copy.
-    static let blockBytes = 256 << 10
+    /// Bytes of a block: a larger row ends the copy.
     static let blockLimit = 64 << 20
 
     private(set) var count: UInt64 = 0
@@ -98,19 +97,51 @@ final class CopySpool {
 
     /// The block at a place, kind first, if it is as it was made. Moves the place behind it.
     func block(at place: inout Place) throws(StoreError) -> (kind: Kind, bytes: [UInt8]) {
-        var before = ByteReader(try read(at: place.offset, count: 4))
-        guard let length = try? Int(before.readUInt32()), (1...Self.blockLimit).contains(length) else {
+        let length = try Self.length(try read(at: place.offset, count: 4)[...], at: place)
+        let block = try read(at: place.offset + 4, count: length)
+        return try Self.check(block, against: try read(at: place.offset + 4 + UInt64(length), count: 16)[...], at: &place)
+    }
+
+    /// Of the block that the bytes begin with.
+    private static func length(_ bytes: ArraySlice<UInt8>, at place: Place) throws(StoreError) -> Int {
+        var reader = ByteReader(bytes)
+        guard let length = try? Int(reader.readUInt32()), (1...blockLimit).contains(length) else {
             throw .damagedCopy("no block begins at byte \(place.offset)")
         }
-        let block = try read(at: place.offset + 4, count: length)
-        var behind = ByteReader(try read(at: place.offset + 4 + UInt64(length), count: 16))
-        let sum = Self.fingerprint(block, behind: place.sum)
-        guard (try? behind.readFingerprint()) == sum else {
+        return length
+    }
+
+    private static func check(
+        _ block: [UInt8], against behind: ArraySlice<UInt8>, at place: inout Place
+    ) throws(StoreError) -> (kind: Kind, bytes: [UInt8]) {
+        var reader = ByteReader(behind)
+        let sum = fingerprint(block, behind: place.sum)
+        guard (try? reader.readFingerprint()) == sum else {
             throw .damagedCopy("the block at byte \(place.offset) is not the one that was made")
         }
         guard let kind = Kind(rawValue: block[0]) else { throw .damagedCopy("a block is of the unknown kind \(block[0])") }
-        place = Place(offset: place.offset + 20 + UInt64(length), sum: sum)
+        place = Place(offset: place.offset + 20 + UInt64(block.count), sum: sum)
         return (kind, block)
+    }
+
+    /// Finds the blocks in bytes that come in any pieces.
+    struct Decoder {
+        private var place = Place()
+        /// Less than one block.
+        private var buffer: [UInt8] = []
+
+        /// Those that are whole now, and as they were made.
+        mutating func take(_ bytes: [UInt8]) throws(StoreError) -> [(kind: Kind, bytes: [UInt8])] {
+            buffer += bytes
+            var (blocks, start): ([(kind: Kind, bytes: [UInt8])], Int) = ([], 0)
+            while start + 4 <= buffer.count, case let end = start + 4 + (try length(buffer[start...], at: place)), end + 16 <= buffer.count
+            {
+                blocks.append(try check(Array(buffer[(start + 4)..<end]), against: buffer[end...], at: &place))
+                start = end + 16
+            }
+            buffer.removeFirst(start)
+            return blocks
+        }
     }
 }
 

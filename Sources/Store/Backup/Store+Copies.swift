@@ -2,18 +2,20 @@ import PatinaProtocol
 
 /// The copies that a store has in hand.
 struct StoreCopies {
-    var taken: CopySpool?
+    var taken: TakenCopy?
+    /// Why the last one was dropped: tasks that were on their way by then are told.
+    var refusal: StoreError?
     /// Only where the writer gives copies itself, as in a simulation.
     var source: CopySource?
 }
 
 /// Taking a copy of another node's database (`docs/copies.md`).
 ///
-/// A copy is rows and clocks, not pages: they go into the tables that are here, under the numbers that are given out here, in a
-/// transaction like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.
+/// A copy is rows and clocks, not pages: they go into the tables that are here, under the numbers that are given out here, in
+/// transactions like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.
 extension Store {
-    /// Bound of the page cache while a copy is installed: what it writes is hardly read again.
-    private static let installingCacheKiB: Int64 = 48 << 10
+    /// Bound of the page cache, and of a sort, while a copy is written: that is hardly read again.
+    private static let copyCacheKiB: Int64 = 16 << 10
 
     /// Throws only when the storage is broken.
     func carryOut(_ task: CopyTask) throws(StoreError) -> CopyResult {
@@ -23,16 +25,15 @@ extension Store {
                 try checkFitForCopy()
                 return .facts(CopyFacts(shape: catalog.copyShape, room: CopySpool.room(beside: location)))
             case .write(let offset, let bytes):
-                let spool = offset == 0 ? try CopySpool(beside: location) : copies.taken
-                copies.taken = nil
-                guard let spool, spool.count == offset else { throw .noCopy("bytes before byte \(offset) of the copy were not written") }
-                try spool.append(bytes)
-                copies.taken = spool
+                do throws(StoreError) { try take(bytes, at: offset) } catch {
+                    dropTakenCopy(because: error)
+                    throw error
+                }
             case .install:
-                guard let spool = copies.taken else { throw .noCopy("not all of the copy could be written") }
-                copies.taken = nil
-                return .installed(try install(copy: spool))
-            case .dropTaken: copies.taken = nil
+                defer { dropTakenCopy() }
+                guard let copy = copies.taken else { throw copies.refusal ?? .noCopy("not all of the copy could be written") }
+                return .installed(try install(copy))
+            case .dropTaken: dropTakenCopy()
             case .estimate, .make, .read, .dropMade:
                 try refreshStaleMemory()
                 let source = copies.source ?? CopySource(location, options)
@@ -43,6 +44,35 @@ extension Store {
         } catch {
             if error.isFatal { throw error }
             return .refused(error.description)
+        }
+    }
+
+    private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
+        if offset == 0 {
+            dropTakenCopy()
+            copies.taken = try TakenCopy(beside: location)
+        }
+        guard let copy = copies.taken, copy.count == offset else {
+            throw copies.refusal ?? .noCopy("bytes before byte \(offset) of the copy were not written")
+        }
+        try copy.append(bytes, to: self)
+    }
+
+    private func dropTakenCopy(because refusal: StoreError? = nil) {
+        if copies.taken?.prefix != nil { upkeepState.mayHaveCleanup = true }
+        (copies.taken, copies.refusal) = (nil, refusal)
+    }
+
+    /// Runs a transaction that writes a copy, or a part of it, in memory that does not grow with that.
+    func writeCopy<Result>(_ head: CopyHead, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+        if head.tables.contains(where: { $0.name == PauseSwitches.table }) { try makePauseTable() }
+        let cache = try connection.integer("PRAGMA cache_size")
+        if cache < -Self.copyCacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.copyCacheKiB)") }
+        defer { try? connection.execute("PRAGMA cache_size = \(cache)") }
+        return try write(changesMemory: true) { () throws(StoreError) in
+            context.setCapturing(false)
+            defer { context.setCapturing(true) }
+            return try body()
         }
     }
 
@@ -63,32 +93,24 @@ extension Store {
     }
 
     /// Returns what the ledger has gained. When anything fails, no row has changed.
-    private func install(copy spool: CopySpool) throws(StoreError) -> [LedgerChange] {
-        var start = CopySpool.Place()
-        let (kind, block) = try spool.block(at: &start)
-        guard kind == .head else { throw .damagedCopy("it has no head") }
-        let head: CopyHead
-        do throws(MalformedInput) { head = try CopyHead(block: block) } catch { throw .damagedCopy(error.reason) }
-        if head.tables.contains(where: { $0.name == PauseSwitches.table }) { try makePauseTable() }
+    private func install(_ copy: TakenCopy) throws(StoreError) -> [LedgerChange] {
+        guard let head = copy.head else { throw .damagedCopy("it has no head") }
         try writePostponedRanges()
-        let cache = try connection.integer("PRAGMA cache_size")
-        if cache < -Self.installingCacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.installingCacheKiB)") }
-        defer { try? connection.execute("PRAGMA cache_size = \(cache)") }
         let before = ledger
-        try write(changesMemory: true) { () throws(StoreError) in
-            try checkFitForCopy()
-            guard head.shape == catalog.copyShape else { throw .noCopy("the copy has other tables or columns") }
-            context.setCapturing(false)
-            var installer = try CopyInstaller(head, spool, from: start, into: self)
-            let given = try installer.versionsToTake()
-            let kept = try readVersions(notAmong: given)
-            try forgetRows(for: given)
-            try connection.spillingTogether { () throws(StoreError) in try installer.run() }
-            try reloadLedger()
-            try merge(kept: kept.chunks, kept.empties)
-            guard ledger.covers(before) else { throw .noCopy("versions that the copy lacks could not be kept") }
-            context.recorder?.hasForeignChanges = true
-            context.setCapturing(true)
+        func run() throws(StoreError) {
+            try writeCopy(head) { () throws(StoreError) in
+                try replaceRows(by: copy, head)
+                guard ledger.covers(before) else { throw .noCopy("versions that the copy lacks could not be kept") }
+                context.recorder?.hasForeignChanges = true
+            }
+        }
+        if canSpare, !copy.staged.isEmpty {
+            // Indexes are made by reading and sorting whole tables.
+            try connection.execute("PRAGMA mmap_size = 0")
+            defer { try? connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
+            try sparingMemory(run)
+        } else {
+            try run()
         }
         maintenance = MaintenanceCursor()
         // The node has to be told whatever happens now, and every merge looks again.
@@ -98,6 +120,24 @@ extension Store {
                 LedgerChange.completed(actor, versions: $0)
             }
         }
+    }
+
+    private func replaceRows(by copy: TakenCopy, _ head: CopyHead) throws(StoreError) {
+        try checkFitForCopy()
+        guard head.shape == catalog.copyShape else { throw .noCopy("the copy has other tables or columns") }
+        var installer = try CopyInstaller(head, copy.spool, into: self)
+        let given = try installer.versionsToTake()
+        let kept = try readVersions(notAmong: given)
+        try forgetRows(for: given)
+        if !copy.staged.isEmpty {
+            for table in copy.staged { try table.checkFit(catalog, connection) }
+            try connection.spillingTogether { () throws(StoreError) in try StagedTable.handOver(copy.staged, connection) }
+            try reloadCatalog()
+            installer = try CopyInstaller(head, copy.spool, sites: installer.sites, into: self)
+        }
+        try connection.spillingTogether { () throws(StoreError) in try installer.run() }
+        try reloadLedger()
+        try merge(kept: kept.chunks, kept.empties)
     }
 
     /// What is left of the complete versions that a copy lacks, as a peer would be sent it. What has overwritten the rest of them is among

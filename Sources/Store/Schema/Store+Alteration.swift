@@ -42,20 +42,12 @@ extension Store {
 
     /// Exchanges the text of a definition, as sqlite.org/lang_altertable.html (section 7) says: the cost does not depend on the rows.
     private func redefine(_ table: String, _ sql: String) throws(StoreError) {
-        let version = try connection.integer("PRAGMA schema_version")
-        try connection.execute("PRAGMA writable_schema = ON")
-        do throws(StoreError) {
+        try connection.editSchema { () throws(StoreError) in
             let update = try connection.prepareUncached("UPDATE sqlite_schema SET sql = ?1 WHERE type = 'table' AND name = ?2")
             try update.bind(1, text: sql)
             try update.bind(2, text: table)
             try update.run()
-            // So that every connection reads it anew.
-            try connection.execute("PRAGMA schema_version = \(version + 1)")
-        } catch {
-            _ = try? connection.execute("PRAGMA writable_schema = RESET")
-            throw error
         }
-        try connection.execute("PRAGMA writable_schema = RESET")
     }
 
     /// What clocks and peers have to know of a changed table.

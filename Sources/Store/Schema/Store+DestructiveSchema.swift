@@ -29,10 +29,14 @@ extension Store {
         return table.id
     }
 
+    /// That of the next job of `upkeep`: no name has it yet.
+    func nextCleanupNumber() throws(StoreError) -> Int64 {
+        try connection.integer("SELECT coalesce(max(seq), 0) + 1 FROM sqlite_sequence WHERE name = '__patina_cleanup'")
+    }
+
     /// Renames a table to a name of ours and has `upkeep` clear it away. Returns the name.
     func putAside(_ name: String) throws(StoreError) -> String {
-        let number = try connection.integer("SELECT coalesce(max(seq), 0) + 1 FROM sqlite_sequence WHERE name = '__patina_cleanup'")
-        let aside = "\(Self.discardedPrefix)\(number)"
+        let aside = "\(Self.discardedPrefix)\(try nextCleanupNumber())"
         // Views of other programs are not to follow the table to its new name.
         try connection.execute("PRAGMA legacy_alter_table = ON")
         try connection.execute("ALTER TABLE \(quoted(name)) RENAME TO \(quoted(aside))")

@@ -134,9 +134,7 @@ extension Connection {
         defer { unguarded = nil }
         try body()
         guard let tables = unguarded, !tables.isEmpty else { return }
-        let version = try integer("PRAGMA schema_version")
-        try execute("PRAGMA writable_schema = ON")
-        do throws(StoreError) {
+        try editSchema { () throws(StoreError) in
             let insert = try prepareUncached(
                 "INSERT INTO sqlite_schema (type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)")
             for table in tables {
@@ -147,12 +145,6 @@ extension Connection {
                     try insert.run()
                 }
             }
-            // So that every connection reads it anew.
-            try execute("PRAGMA schema_version = \(version + 1)")
-        } catch {
-            _ = try? execute("PRAGMA writable_schema = RESET")
-            throw error
         }
-        try execute("PRAGMA writable_schema = RESET")
     }
 }

@@ -172,7 +172,10 @@ extension Store {
     // MARK: Clean-up
 
     private func cleanUp() throws(StoreError) {
-        let jobs = try connection.statement("SELECT id, kind, name, cursor FROM __patina_cleanup ORDER BY id LIMIT 1")
+        let jobs = try connection.statement(
+            "SELECT id, kind, name, cursor FROM __patina_cleanup WHERE instr(name, ?1) IS NOT 1 ORDER BY id LIMIT 1")
+        // What has come of a copy stays for as long as the rest may come.
+        try jobs.bind(1, copies.taken?.prefix.map { Value.text($0) } ?? .null)
         guard try jobs.step() else {
             upkeepState.mayHaveCleanup = false
             return

@@ -1,0 +1,73 @@
+import PatinaProtocol
+
+/// A copy while it comes. The rows of its large tables go to `StagedTable`s, a short transaction at a time, so that the link does not rest
+/// while they are written and local transactions wait for neither. All other blocks wait in a spool for the transaction that installs it.
+final class TakenCopy {
+    /// Bytes that have come.
+    private(set) var count: UInt64 = 0
+    private(set) var head: CopyHead?
+    /// The blocks behind the head that are not staged.
+    let spool: CopySpool
+    private(set) var staged: [StagedTable] = []
+    /// How the names of those begin, and of no others.
+    private(set) var prefix: String?
+
+    private var blocks = CopySpool.Decoder()
+    /// Blocks of rows of the table at this place in the head: less than `StoreScale.copyStepBytes`.
+    private var waiting: (table: Int, blocks: [[UInt8]], bytes: Int) = (0, [], 0)
+    /// By places in the head. Nil for a table whose staging has failed.
+    private var stages: [Int: StagedTable?] = [:]
+    /// `CopyInstaller.sites`, once they are committed.
+    private var sites: [Int]?
+
+    init(beside location: StoreLocation) throws(StoreError) { spool = try CopySpool(beside: location) }
+
+    /// Takes the next bytes. After an error the copy is of no more use.
+    func append(_ bytes: [UInt8], to store: Store) throws(StoreError) {
+        count += UInt64(bytes.count)
+        for (kind, block) in try blocks.take(bytes) {
+            guard let head else {
+                guard kind == .head else { throw .damagedCopy("it has no head") }
+                do throws(MalformedInput) { head = try CopyHead(block: block) } catch { throw .damagedCopy(error.reason) }
+                continue
+            }
+            let table = kind == .rows ? try head.table(of: block).place : nil
+            if table != waiting.table { try putAwayRows(head, store) }
+            guard let table else {
+                try spool.append(block: block)
+                continue
+            }
+            waiting = (table, waiting.blocks + [block], waiting.bytes + block.count)
+            if waiting.bytes >= store.options.scale.copyStepBytes { try putAwayRows(head, store) }
+        }
+    }
+
+    private func putAwayRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
+        defer { (waiting.blocks, waiting.bytes) = ([], 0) }
+        let isToBeStaged = stages[waiting.table].map { $0 != nil } ?? (waiting.bytes >= store.options.scale.copyStepBytes)
+        if isToBeStaged, !waiting.blocks.isEmpty {
+            do throws(StoreError) { return try stageRows(head, store) } catch {
+                // Another program may have had the lock for long. What is wrong with the copy itself is found again in the end.
+                if error.isFatal || error.isOutOfSpace { throw error }
+                for table in staged { try table.checkFit(store.catalog, store.connection) }
+                stages[waiting.table] = .some(nil)
+            }
+        }
+        for block in waiting.blocks { try spool.append(block: block) }
+    }
+
+    private func stageRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
+        let (connection, known) = (store.connection, stages[waiting.table] ?? nil)
+        let (stage, prefix, sites) = try store.writeCopy(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
+            var installer = try CopyInstaller(head, spool, sites: self.sites, into: store)
+            let prefix = if let given = self.prefix { given } else { "\(StagedTable.prefix)\(try store.nextCleanupNumber())_" }
+            let table = installer.table(at: waiting.table)
+            let stage = if let known { known } else { try StagedTable(named: "\(prefix)\(waiting.table)", for: table, connection) }
+            if known == nil { try store.reloadCatalog() } else { try stage.checkFit(store.catalog, connection) }
+            try installer.write(rows: waiting.blocks, to: stage)
+            return (stage, prefix, installer.sites)
+        }
+        if known == nil { staged.append(stage) }
+        (stages[waiting.table], self.prefix, self.sites) = (stage, prefix, sites)
+    }
+}

@@ -86,8 +86,7 @@ extension Store {
     {
         // What is bound belongs to the parameters. Those of a large transaction are made anew by each reading, so these have to stay until
         // the compiled statement has run. It does not run again before all of its parameters are bound anew.
-        var statement = statement
-        statement.parameters = statement.parameters
+        if statement.isPacked { return try run(Statement(statement.sql, statement.parameters), &returned, after: &last) }
         defer { withExtendedLifetime(statement) {} }
         context.phase = .user
         context.willCompile()

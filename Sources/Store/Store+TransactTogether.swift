@@ -62,10 +62,6 @@ private struct TransactionGroup {
     private var uncommitted: [Int] = []
     private(set) var canGrow = true
 
-    private static let savepoint = "SAVEPOINT one__patina_transaction"
-    private static let release = "RELEASE one__patina_transaction"
-    private static let rollBack = "ROLLBACK TO one__patina_transaction"
-
     init(store: Store) { self.store = store }
 
     mutating func run(_ transaction: SharedTransaction) {
@@ -102,14 +98,14 @@ private struct TransactionGroup {
         let mark = isFirst ? nil : store.context.recorder?.mark
         let counted = isFirst ? nil : store.tally?.mark
         do throws(StoreError) {
-            if isFirst { try store.beginWriting() } else { try store.connection.statement(Self.savepoint).run() }
+            if isFirst { try store.beginWriting() } else { try store.connection.statement(.savepoint).run() }
             let outcome =
                 if let bearer = transaction.bearer {
                     try store.capture(transaction.statements, key: transaction.key, by: bearer, willRun: transaction.willRun)
                 } else {
                     try store.capture(transaction.statements, key: transaction.key, willRun: transaction.willRun)
                 }
-            if !isFirst { try store.connection.statement(Self.release).run() }
+            if !isFirst { try store.connection.statement(.release).run() }
             // In memory before the commit, so that the next one gets the next version; `recover` and `commit` know how to take it back.
             store.committed(outcome)
             return outcome
@@ -120,8 +116,8 @@ private struct TransactionGroup {
                 store.connection.rollBack()
             } else if store.connection.isInTransaction {
                 do throws(StoreError) {
-                    try store.connection.statement(Self.rollBack).run()
-                    try store.connection.statement(Self.release).run()
+                    try store.connection.statement(.rollBackToSavepoint).run()
+                    try store.connection.statement(.release).run()
                     if let mark { store.context.recorder?.rollBack(to: mark) }
                     if let counted { store.tally?.rollBack(to: counted) }
                 } catch {

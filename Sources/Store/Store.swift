@@ -380,6 +380,7 @@ public final class Store {
     /// All pages were replaced, by those of a database with our actor and generation.
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
+        dropTakenCopy()
         unwritten.postponed = PostponedRanges()
         unwritten.notes.forget()
         try files.acceptAll(connection)
@@ -410,6 +411,7 @@ public final class Store {
         // Now, should the pages have been replaced under the readers; and again after a commit.
         schemaEpoch.advance()
         hasNewSchema = true
+        context.recorder?.isReshaped = true
         context.schemaChanged(catalog)
         tally?.follow(catalog)
     }

@@ -54,6 +54,37 @@ import Testing
         #expect(try rowsInFile(folder) == (shrinks ? 80 : 100))
     }
 
+    @Test("checkpoint: one beside the writer moves a log of several regions, and tells the next log from it")
+    func besideWriter() throws {
+        let folder = try DatabaseFolder()
+        let store = try folder.makeStore()
+        let checkpointer = try store.makeCheckpointer()
+        try store.run("INSERT INTO t \(Self.rows.replacing("3000", with: "200000"))")
+        let (outcome, log) = (try checkpointer.run(), checkpointer.log)
+        #expect(outcome.logPages > 4_096 && outcome.waitingPages == 0)
+        #expect(try rowsInFile(folder) == 100)
+        try store.run("DELETE FROM t WHERE id = 1")
+        #expect(checkpointer.log != log)
+    }
+
+    @Test("checkpoint: the last page is not waited for when a commit has replaced it meanwhile")
+    func overtaken() throws {
+        let folder = try DatabaseFolder()
+        let store = try folder.makeStore()
+        try store.run("INSERT INTO t \(Self.rows)")
+        let reader = try store.makeReader()
+        let cursor = try reader.prepare(Statement("SELECT id FROM t"))
+        _ = try cursor.next()
+        let code = store.connection.joiningMoves {
+            #expect((try? store.connection.execute("UPDATE t SET v = randomblob(3000) WHERE id = 100")) != nil)
+            return sqlite3_wal_checkpoint_v2(store.connection.handle, nil, SQLITE_CHECKPOINT_PASSIVE, nil, nil)
+        }
+        #expect(code == SQLITE_OK)
+        cursor.finish()
+        _ = try store.moveLog()
+        #expect(try rowsInFile(folder) == 100)
+    }
+
     @Test("checkpoint: one that a reader cuts short writes each page at once")
     func heldBack() throws {
         let folder = try DatabaseFolder()

@@ -1,7 +1,9 @@
 // Goal: rows that are written while a copy still comes are seen by nobody, become the table's in the end, and leave nothing behind else.
 // Method: a copy is given up to its last byte; then something happens to the taker. SQLite's own check looks at pages and indexes.
 
+import CSQLite
 import PatinaProtocol
+import Synchronization
 import Testing
 
 @testable import PatinaStore
@@ -78,13 +80,19 @@ import Testing
         #expect(try taker.clockedCells() == giver.clockedCells())
     }
 
-    @Test("staged copy: one that is given up, cut short, or whose table has changed leaves the rows as they were", arguments: 0..<3)
+    @Test("staged copy: one that is given up, cut short, spoilt, or whose table has changed leaves the rows as they were", arguments: 0..<5)
     func refused(event: Int) throws {
         let (giver, taker, copy) = try almost("refused-\(event)")
         switch event {
         case 0: #expect(taker.ask(.dropTaken) == .done)
         // This shows only after the pages were exchanged.
         case 1: #expect(taker.refusal(of: copy.dropLast(), from: copy.count - 1)?.hasPrefix("the copy is damaged") == true)
+        case 2:
+            try taker.connection.execute("UPDATE __patina_cleanup SET cursor = cursor - 1")
+            #expect(taker.refusal(of: copy, from: copy.count - 1) == "the database was put back while the copy came")
+        case 3:
+            try taker.connection.execute("UPDATE \(try #require(taker.copies.taken?.staged.first).description.name) SET k = 'twice'")
+            #expect(taker.refusal(of: copy, from: copy.count - 1)?.contains("UNIQUE") == true)
         default:
             _ = try taker.applySchema([SchemaFile(path: "s", text: Self.usual.replacing(", v)", with: ", v, w AS (v || k))"))])
             #expect(taker.refusal(of: copy, from: copy.count - 1) == "table t was changed while the copy came")
@@ -92,6 +100,51 @@ import Testing
         try expectClean(taker, rows: 1)
         try taker.learn(from: giver)
         try expectClean(taker, rows: 272)
+    }
+
+    @Test("staged copy: a table whose key would be sorted otherwise without its UNIQUE waits for the end")
+    func withoutTwin() throws {
+        let folder = try DatabaseFolder()
+        let (giver, taker) = (try folder.open("giver"), try folder.open())
+        let schema = "CREATE TABLE t (k TEXT NOT NULL UNIQUE, v, PRIMARY KEY (k DESC)) WITHOUT ROWID"
+        for store in [giver, taker] { _ = try store.applySchema([SchemaFile(path: "s", text: schema)]) }
+        let copy = try fill(giver, rowBytes: 10_000)
+        #expect(taker.ask(.write(offset: 0, copy.dropLast())) == .done)
+        #expect(try staged(in: taker) == 0)
+        #expect(taker.refusal(of: copy, from: copy.count - 1) == nil)
+        try expectClean(taker, rows: 271)
+    }
+
+    @Test("staged copy: rows that come while another program has the lock join those that came before")
+    func locked() throws {
+        let folder = try DatabaseFolder()
+        let (giver, taker) = (try folder.open("giver"), try folder.open())
+        for store in [giver, taker] { _ = try store.applySchema([SchemaFile(path: "s", text: Self.usual)]) }
+        let (copy, first) = (try fill(giver, rowBytes: 12_000), 2_600_000)
+        #expect(taker.ask(.write(offset: 0, Array(copy[..<first]))) == .done)
+        #expect(try staged(in: taker) == 2)
+        let other = try Connection(.file(folder.path), readOnly: false, userStatementLimit: 0)
+        sqlite3_busy_timeout(taker.connection.handle, 0)
+        try other.execute("BEGIN IMMEDIATE")
+        #expect(taker.ask(.write(offset: UInt64(first), Array(copy[first...].dropLast()))) == .done)
+        other.close()
+        #expect(taker.refusal(of: copy, from: copy.count - 1) == nil)
+        try expectClean(taker, rows: 271)
+    }
+
+    @Test("staged copy: who follows a table hears of the write behind a copy that was taken back")
+    func followed() throws {
+        let (folder, feed) = (try DatabaseFolder(), CommitFeed())
+        var options = StoreOptions()
+        options.feed = feed
+        let (giver, taker) = (try folder.open("giver"), try Store(.file(folder.path), options: options))
+        for store in [giver, taker] { _ = try store.applySchema([SchemaFile(path: "s", text: Self.usual)]) }
+        feed.follow(["t"])
+        #expect(taker.refusal(of: try fill(giver, rowBytes: 10_000).dropLast()) != nil)
+        try taker.run("INSERT INTO t VALUES (0, 'mine')")
+        let rows = Mutex(0)
+        feed.betweenCommits { commits in rows.withLock { $0 = commits.flatMap { $0.rows() }.count } }
+        #expect(rows.withLock { $0 } == 1)
     }
 
     @Test("staged copy: what a crash leaves of it is cleared away, and a reader sees the old rows or the new ones")

@@ -18,6 +18,9 @@ public struct Statement: Hashable, Sendable {
         given = .apart(parameters)
     }
 
+    /// Each reading of `parameters` makes them anew.
+    package var isPacked: Bool { if case .packed = given { true } else { false } }
+
     /// How the parameters are kept. It makes no difference to anybody.
     enum Given: Sendable {
         case apart(Parameters)

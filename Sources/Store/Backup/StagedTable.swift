@@ -13,6 +13,11 @@ struct StagedTable {
     let description: TableDescription
     /// The replicated table as it was.
     private let original: (name: String, sql: String)
+    /// Transactions that have written to it. The database counts them, too: another program may put back a backup that has fewer.
+    private var steps: Int64 = 0
+
+    /// Of a table whose definition has no such twin. Its rows have to wait for the end.
+    static let impossible = StoreError.noCopy("no table can be made that stores rows in the same way")
 
     /// Makes it, within the open transaction.
     init(named name: String, for table: Table, _ connection: Connection) throws(StoreError) {
@@ -35,10 +40,11 @@ struct StagedTable {
                 editor.remove(clause: number, ofDefinition: place)
             }
         }
-        try connection.execute(String(decoding: editor.result(), as: UTF8.self))
+        guard let creation = try? connection.prepareUncached(String(decoding: editor.result(), as: UTF8.self)) else { throw impossible }
+        try creation.run()
         guard try connection.shape(of: name)?.storesRows(as: shape) == true,
             try keyOrder(of: name, connection) == keyOrder(of: model, connection)
-        else { throw .noCopy("no table can be made that stores rows as \(model) does") }
+        else { throw impossible }
         // VACUUM numbers the rows of a table anew that has no index at all.
         if shape.keying == .rowid {
             try connection.execute(
@@ -68,6 +74,15 @@ struct StagedTable {
         guard catalog.table(withID: description.id)?.columnsByRecordNumber == description.columnsByRecordNumber,
             try Self.texts(definition, original.name, connection) == [original.sql]
         else { throw .noCopy("table \(original.name) was changed while the copy came") }
+        guard try Self.texts("SELECT cursor FROM __patina_cleanup WHERE name = ?1", description.name, connection) == ["\(steps)"] else {
+            throw .noCopy("the database was put back while the copy came")
+        }
+    }
+
+    /// To be called by each transaction that writes to it.
+    mutating func countStep(_ connection: Connection) throws(StoreError) {
+        steps += 1
+        try connection.execute("UPDATE __patina_cleanup SET cursor = \(steps) WHERE name = \(quotedText(description.name))")
     }
 
     // MARK: The exchange
@@ -87,7 +102,7 @@ struct StagedTable {
             for pair in pairs { try exchangeRoots(pair.staged, pair.replicated, connection) }
         }
         for pair in pairs {
-            let (staged, replicated) = (Value.text(pair.staged).literal, Value.text(pair.replicated).literal)
+            let (staged, replicated) = (quotedText(pair.staged), quotedText(pair.replicated))
             // AUTOINCREMENT goes on from the greater of both.
             let counter = "SELECT seq FROM sqlite_sequence WHERE name ="
             try connection.execute("DELETE FROM sqlite_sequence WHERE name = \(replicated) AND seq < (\(counter) \(staged))")
@@ -102,7 +117,7 @@ struct StagedTable {
     }
 
     private static func exchangeRoots(_ one: String, _ other: String, _ connection: Connection) throws(StoreError) {
-        let both = "WHERE type = 'table' AND name COLLATE NOCASE IN (\(Value.text(one).literal), \(Value.text(other).literal))"
+        let both = "WHERE type = 'table' AND name COLLATE NOCASE IN (\(quotedText(one)), \(quotedText(other)))"
         guard try connection.integer("SELECT count(*) FROM sqlite_schema \(both)") == 2 else {
             throw .noCopy("another program has dropped what had come of the copy")
         }

@@ -58,7 +58,7 @@ extension Store {
         try copy.append(bytes, to: self)
     }
 
-    private func dropTakenCopy(because refusal: StoreError? = nil) {
+    func dropTakenCopy(because refusal: StoreError? = nil) {
         if copies.taken?.prefix != nil { upkeepState.mayHaveCleanup = true }
         (copies.taken, copies.refusal) = (nil, refusal)
     }
@@ -108,7 +108,7 @@ extension Store {
             // Indexes are made by reading and sorting whole tables.
             try connection.execute("PRAGMA mmap_size = 0")
             defer { try? connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
-            try sparingMemory(run)
+            try sparingMemory(orFails: true, run)
         } else {
             try run()
         }

@@ -8,15 +8,17 @@ final class TakenCopy {
     private(set) var head: CopyHead?
     /// The blocks behind the head that are not staged.
     let spool: CopySpool
-    private(set) var staged: [StagedTable] = []
+    var staged: [StagedTable] { stages.values }
     /// How the names of those begin, and of no others.
     private(set) var prefix: String?
 
     private var blocks = CopySpool.Decoder()
     /// Blocks of rows of the table at this place in the head: less than `StoreScale.copyStepBytes`.
     private var waiting: (table: Int, blocks: [[UInt8]], bytes: Int) = (0, [], 0)
-    /// By places in the head. Nil for a table whose staging has failed.
-    private var stages: [Int: StagedTable?] = [:]
+    /// By places in the head.
+    private var stages = SortedDictionary<Int, StagedTable>()
+    /// The last table that could not be staged, or not any further.
+    private var unstaged: Int?
     /// `CopyInstaller.sites`, once they are committed.
     private var sites: [Int]?
 
@@ -44,30 +46,29 @@ final class TakenCopy {
 
     private func putAwayRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
         defer { (waiting.blocks, waiting.bytes) = ([], 0) }
-        let isToBeStaged = stages[waiting.table].map { $0 != nil } ?? (waiting.bytes >= store.options.scale.copyStepBytes)
-        if isToBeStaged, !waiting.blocks.isEmpty {
+        let isLarge = stages[waiting.table] != nil || waiting.bytes >= store.options.scale.copyStepBytes
+        if isLarge, unstaged != waiting.table, !waiting.blocks.isEmpty {
             do throws(StoreError) { return try stageRows(head, store) } catch {
-                // Another program may have had the lock for long. What is wrong with the copy itself is found again in the end.
-                if error.isFatal || error.isOutOfSpace { throw error }
-                for table in staged { try table.checkFit(store.catalog, store.connection) }
-                stages[waiting.table] = .some(nil)
+                // Another program may keep the lock for long: the link is not to wait for it again and again.
+                guard error == StagedTable.impossible || error.isLocked else { throw error }
+                unstaged = waiting.table
             }
         }
         for block in waiting.blocks { try spool.append(block: block) }
     }
 
     private func stageRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
-        let (connection, known) = (store.connection, stages[waiting.table] ?? nil)
+        let (connection, known) = (store.connection, stages[waiting.table])
         let (stage, prefix, sites) = try store.writeCopy(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
             var installer = try CopyInstaller(head, spool, sites: self.sites, into: store)
             let prefix = if let given = self.prefix { given } else { "\(StagedTable.prefix)\(try store.nextCleanupNumber())_" }
             let table = installer.table(at: waiting.table)
-            let stage = if let known { known } else { try StagedTable(named: "\(prefix)\(waiting.table)", for: table, connection) }
+            var stage = if let known { known } else { try StagedTable(named: "\(prefix)\(waiting.table)", for: table, connection) }
             if known == nil { try store.reloadCatalog() } else { try stage.checkFit(store.catalog, connection) }
             try installer.write(rows: waiting.blocks, to: stage)
+            try stage.countStep(connection)
             return (stage, prefix, installer.sites)
         }
-        if known == nil { staged.append(stage) }
         (stages[waiting.table], self.prefix, self.sites) = (stage, prefix, sites)
     }
 }

@@ -357,6 +357,8 @@ package final class Connection {
 enum FrequentStatement: Int, CaseIterable {
     case begin, beginReading, commit, rollBack, dataVersion, enlist, insertVersion, replaceVersion, dropRanges, putRange, addSite
     case anyThinVersion, completeRanges, versionsBehind, lastRange, partialVersions, versionsInRange
+    /// Of a transaction that shares its commit.
+    case savepoint, release, rollBackToSavepoint
 
     var sql: String {
         switch self {
@@ -364,6 +366,9 @@ enum FrequentStatement: Int, CaseIterable {
         case .beginReading: "BEGIN"
         case .commit: "COMMIT"
         case .rollBack: "ROLLBACK"
+        case .savepoint: "SAVEPOINT one__patina_transaction"
+        case .release: "RELEASE one__patina_transaction"
+        case .rollBackToSavepoint: "ROLLBACK TO one__patina_transaction"
         case .dataVersion: "PRAGMA data_version"
         case .enlist: SavepointModule.enlist
         case .insertVersion: "INSERT OR IGNORE INTO __patina_versions VALUES (?1, ?2, ?3, ?4, ?5)"

@@ -8,7 +8,9 @@ extension Connection {
     /// transaction ends, and sorts to files. Where there is no place for such files, or too little, sorts are kept in memory.
     ///
     /// To be called outside of a transaction. The connection's temporary tables and triggers are gone afterwards.
-    func sparingMemory<Result>(_ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+    ///
+    /// - Parameter orFails: nothing is sorted in memory then.
+    func sparingMemory<Result>(orFails: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         let cache = try integer("PRAGMA cache_size")
         func run(_ storage: String) throws(StoreError) -> Result {
             defer {
@@ -20,6 +22,7 @@ extension Connection {
             if !(-Self.littleCacheKiB...0).contains(cache) { try execute("PRAGMA cache_size = -\(Self.littleCacheKiB)") }
             return try body()
         }
+        if orFails { return try run("FILE") }
         guard hasTemporaryFiles else { return try run("MEMORY") }
         do throws(StoreError) { return try run("FILE") } catch {
             // What a temporary file lacks is told as `busy`. Of which disk is full SQLite does not say.

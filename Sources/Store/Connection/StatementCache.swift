@@ -32,13 +32,13 @@ struct StatementCache {
 
     /// Texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
     static func haveSameBytes(_ left: String, _ right: String) -> Bool {
-        var (left, right) = (left, right)
-        return left.withUTF8 { left in
-            right.withUTF8 { right in
+        let isSame = left.utf8.withContiguousStorageIfAvailable { left in
+            right.utf8.withContiguousStorageIfAvailable { right in
                 guard left.count == right.count, let one = left.baseAddress, let other = right.baseAddress else { return false }
                 return one == other || memcmp(one, other, left.count) == 0
             }
         }
+        return isSame == true
     }
 
     /// Takes a statement out, so that a cursor that is still open never shares it.

@@ -25,6 +25,8 @@ final class ChangeRecorder {
     private var isStale = true
     /// Somebody else wrote the database: any row may be another one.
     var hasForeignChanges = false
+    /// The schema has changed since `follow`. Not so in the commit that tells of an earlier change, as of one that was taken back.
+    var isReshaped = false
 
     struct Followed {
         var table: CommittedChanges.Table
@@ -61,7 +63,7 @@ final class ChangeRecorder {
 
     func follow(_ tables: [Followed], revision: Int) {
         self.revision = revision
-        isStale = false
+        (isStale, isReshaped) = (false, false)
         followed = tables
         changes = CommittedChanges()
         changes.tables = tables.map(\.table)
@@ -83,8 +85,8 @@ final class ChangeRecorder {
     }
 
     /// What a history keeps of the transaction that is about to be committed.
-    func kept(changesSchema: Bool) -> CommittedChanges {
-        guard changesSchema || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
+    func kept() -> CommittedChanges {
+        guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
         // Rows were noted by the columns that the tables had before, or by nobody.
         var kept = CommittedChanges()
         let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
@@ -97,7 +99,7 @@ final class ChangeRecorder {
         var taken = changes
         end()
         taken.changesSchema = changesSchema
-        if changesSchema {
+        if isReshaped {
             // Rows were noted by the columns that the tables had before.
             taken.entries = []
             taken.bytes = []

@@ -41,7 +41,7 @@ extension Store {
         recorder.feed.willCommit()
         do throws(StoreError) {
             if history.floor != nil {
-                let kept = recorder.kept(changesSchema: hasNewSchema)
+                let kept = recorder.kept()
                 try history.append(kept, limit: options.historyBytes, now: options.wallClock() / 1_000_000_000, connection)
             }
             try connection.commit()

@@ -31,13 +31,13 @@ extension Store {
     var canSpare: Bool { if case .file = location { !options.simulated } else { false } }
 
     /// `Connection.sparingMemory`, for what the store does.
-    func sparingMemory<Result>(_ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+    func sparingMemory<Result>(orFails: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         defer {
             do throws(StoreError) { if failure == nil { try ExactValues.watch(catalog.tables, connection, isFresh: false) } } catch {
                 failure = failure ?? error
             }
         }
-        return try connection.sparingMemory(body)
+        return try connection.sparingMemory(orFails: orFails, body)
     }
 
     private func apply(_ plan: SchemaPlan, _ script: SchemaScript) throws(StoreError) -> SchemaReport {

@@ -115,6 +115,8 @@ extension Store {
     private static let retriedBytes: Int64 = 4 << 20
     /// Rows that are deleted, or clock records that are looked at, in one step.
     private static let cleanedRows = 500
+    /// The same of a copy that was given up: its rows are in no index, and what comes in its place needs the room.
+    private static let cleanedStagedRows = 16_384
     /// Rows that are deleted at once, and free pages after which a step ends: rows may have megabytes, each in hundreds of pages.
     private static let portionRows = 4
     private static let freedPages: Int64 = 1_024
@@ -204,7 +206,8 @@ extension Store {
         let portion = try connection.prepareUncached(
             "DELETE FROM \(quoted(name)) WHERE (\(key)) IN (SELECT \(key) FROM \(quoted(name)) LIMIT \(Self.portionRows))")
         let enough = try connection.integer("PRAGMA freelist_count") + Self.freedPages
-        for _ in 0..<Self.cleanedRows / Self.portionRows {
+        let rows = name.hasPrefix(StagedTable.prefix) ? Self.cleanedStagedRows : Self.cleanedRows
+        for _ in 0..<rows / Self.portionRows {
             try portion.run()
             guard sqlite3_changes64(connection.handle) == Int64(Self.portionRows) else {
                 try connection.execute("DROP TABLE \(quoted(name))")

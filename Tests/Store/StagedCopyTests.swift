@@ -95,7 +95,7 @@ import Testing
             #expect(taker.refusal(of: copy, from: copy.count - 1)?.contains("UNIQUE") == true)
         default:
             _ = try taker.applySchema([SchemaFile(path: "s", text: Self.usual.replacing(", v)", with: ", v, w AS (v || k))"))])
-            #expect(taker.refusal(of: copy, from: copy.count - 1) == "table t was changed while the copy came")
+            #expect(taker.ask(.write(offset: UInt64(copy.count - 1), [])) == .refused("table t was changed while the copy came"))
         }
         try expectClean(taker, rows: 1)
         try taker.learn(from: giver)

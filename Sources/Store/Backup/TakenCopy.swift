@@ -21,12 +21,22 @@ final class TakenCopy {
     private var unstaged: Int?
     /// `CopyInstaller.sites`, once they are committed.
     private var sites: [Int]?
+    /// With which all stages were last seen to fit.
+    private var schemaVersion: Int64?
+
+    /// Steps that must fit on the disk for one to be taken: to clear staged rows away takes room, too.
+    private static let spareSteps = 8
 
     init(beside location: StoreLocation) throws(StoreError) { spool = try CopySpool(beside: location) }
 
     /// Takes the next bytes. After an error the copy is of no more use.
     func append(_ bytes: [UInt8], to store: Store) throws(StoreError) {
         count += UInt64(bytes.count)
+        if schemaVersion != store.catalog.schemaVersion {
+            // Or the rest would come in vain.
+            for stage in staged { try stage.checkFit(store.catalog, store.connection) }
+            schemaVersion = store.catalog.schemaVersion
+        }
         for (kind, block) in try blocks.take(bytes) {
             guard let head else {
                 guard kind == .head else { throw .damagedCopy("it has no head") }
@@ -58,6 +68,9 @@ final class TakenCopy {
     }
 
     private func stageRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
+        guard CopySpool.room(beside: store.location) >= Self.spareSteps * store.options.scale.copyStepBytes else {
+            throw .noCopy("the disk is nearly full")
+        }
         let (connection, known) = (store.connection, stages[waiting.table])
         let (stage, prefix, sites) = try store.writeCopy(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
             var installer = try CopyInstaller(head, spool, sites: self.sites, into: store)

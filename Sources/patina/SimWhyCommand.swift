@@ -10,7 +10,8 @@ struct SimWhy: ParsableCommand {
         abstract: "Finds the event that made a run fail.",
         discussion: """
             Runs the failing run again up to a moment, lets it go on with new randomness, and narrows down where the share of futures \
-            that fail jumps. The answer is the same on every machine and with any number of jobs.
+            that fail jumps. Where Patina itself left a repair undone, it names the event in which that was due. The answer is the same \
+            on every machine and with any number of jobs.
 
             Exit codes: 0 a failure is explained; 2 the run does not fail, cannot be read, or is too large for the budget.
             """)
@@ -43,6 +44,10 @@ struct SimWhy: ParsableCommand {
     @Option(help: .hidden)
     var misdeeds: String?
 
+    /// For the same: in place of an explanation, names the first duty that is neglected, also in a run that holds.
+    @Flag(help: .hidden)
+    var lapse = false
+
     func validate() throws {
         if budget < 1 { throw ValidationError("--budget must be 1 or more.") }
         if let jobs, jobs < 1 { throw ValidationError("--jobs must be 1 or more.") }
@@ -62,6 +67,10 @@ struct SimWhy: ParsableCommand {
         let answer: WhyCommand.Answer
         do throws(ScenarioError) {
             if let misdeeds, let mutant = command.mutant { return try judge(misdeeds, of: mutant) }
+            if lapse {
+                Output.line(try command.lapse() ?? "none")
+                return Output.flush()
+            }
             guard !worker else {
                 return try command.serve { line in
                     Output.line(line)

@@ -37,7 +37,7 @@ package struct AuditRange: Hashable, Sendable {
     }
 
     /// No rows have it, so that whoever is asked tells them.
-    static let unknownDigest: UInt64 = 0
+    package static let unknownDigest: UInt64 = 0
 }
 
 package struct AuditSurvey: Hashable, Sendable {
@@ -55,7 +55,7 @@ package struct AuditSurvey: Hashable, Sendable {
     }
 
     /// Where the next one begins.
-    var end: AuditPlace { AuditPlace(table: table, key: ranges.last?.through) }
+    package var end: AuditPlace { AuditPlace(table: table, key: ranges.last?.through) }
 }
 
 package struct AuditQuestion: Hashable, Sendable {

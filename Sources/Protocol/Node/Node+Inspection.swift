@@ -30,6 +30,11 @@ extension Node {
     /// Those that are open, whoever began them.
     package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) }
 
+    /// Whether the node knows that a peer with this digest has nothing for it, or remembers to ask that peer.
+    package func hasNoted(_ digest: Fingerprint, of peer: ActorID) -> Bool {
+        sync.book.covers(digest) || sync.book.differences.contains { $0.actor == peer }
+    }
+
     /// The number of the next session of its own. A node that takes over another's transport goes on counting.
     package var nextSession: UInt64 {
         get { sync.nextNumber }

@@ -63,6 +63,8 @@ public final class Simulation {
     package var template: StoreTemplate?
     /// What every node handled and wanted; nil unless somebody wants to replay single nodes.
     @exclusivity(unchecked) var nodeLogs: NodeLogs?
+    /// Nil unless somebody looks whether nodes do their duties.
+    @exclusivity(unchecked) package var crossings: Crossings?
 
     /// Some machine is a copy of another one, or will be.
     let hasClones: Bool
@@ -227,6 +229,7 @@ public final class Simulation {
 
     /// Hands one event to a running node and does what it wants.
     package func deliver(_ event: Event, to host: Host) {
+        crossings?.events.append((host, event))
         guard speaksOtherWires || mutant != nil else { return hand(event, to: host) }
         if let crossed = crossing(event, into: host) { hand(crossed, to: host) }
     }
@@ -268,6 +271,7 @@ public final class Simulation {
             }
             swap(&effects, &changed)
         }
+        crossings?.effects += effects.items.map { (host, $0) }
         if host.wire != .own {
             var changed = Effects()
             effects.drain { effect in

@@ -9,6 +9,9 @@ package enum ReportMetrics {
 
     package static let names = all.map(\.name)
 
+    /// Those that never fall while a run goes on, by name.
+    package static let counts = Dictionary(uniqueKeysWithValues: all.filter { [.number, .bytes].contains($0.unit) }.map { ($0.name, $0) })
+
     /// What the simulator alone counts: connections and queues are the kernel's and QUIC's in a live run.
     package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies).map(\.name)).union([
         "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",

@@ -218,13 +218,15 @@ struct AuditedTable {
 }
 
 /// The digest of rows in their order.
-private struct RangeDigest {
+package struct RangeDigest {
     private var hasher = Fingerprint.Hasher(seed: 0x7261_6E67)
 
-    mutating func add(_ row: AuditedRow) { hasher.combine(row.digest) }
+    package init() {}
+
+    package mutating func add(_ row: AuditedRow) { hasher.combine(row.digest) }
 
     /// Never 0, and begins anew.
-    mutating func take() -> UInt64 {
+    package mutating func take() -> UInt64 {
         defer { hasher = Fingerprint.Hasher(seed: 0x7261_6E67) }
         return hasher.finish().low | 1
     }

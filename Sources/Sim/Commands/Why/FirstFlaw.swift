@@ -60,7 +60,8 @@ struct FirstFlaw {
                 looks += 1
                 note(simulation.flawOfRows(at: host), at: host, step: step, in: &ofRows)
             }
-            if objection == nil, !hosts.isEmpty, simulation.referee.checks.firstViolation == simulation.now {
+            let isViolated = simulation.referee.checks.firstViolation == simulation.now || !simulation.exceededCounts.isEmpty
+            if objection == nil, !hosts.isEmpty, isViolated {
                 objection = simulation.settledChecks.first { !$0.valid }.map { FirstFlaw(step: step, words: "\($0.name): \($0.detail)") }
             }
         }

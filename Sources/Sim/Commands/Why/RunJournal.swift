@@ -32,13 +32,15 @@ struct RunJournal {
     private(set) var failure: SimulationReport.CheckResult?
     /// Without a `failure`: the checks that fail and were not asked for.
     private(set) var others: [String] = []
+    /// It had cost more than it may before the check failed.
+    private(set) var isCut = false
     let strikes: [FaultPlan.Occurrence]
 
     /// After this step the check has failed, or is about to be judged.
     var last: Int { steps.count - 1 }
 
     /// - Parameter wanted: a part of the name of the check; nil: the first that fails.
-    init(_ run: FailingRun, check wanted: String?) {
+    init(_ run: FailingRun, check wanted: String?, workMaximum: Int = .max) {
         let simulation = run.begin()
         strikes = simulation.faults.occurrences
         func isWanted(_ check: SimulationReport.CheckResult) -> Bool { !check.valid && wanted.map { check.name.contains($0) } != false }
@@ -65,7 +67,11 @@ struct RunJournal {
             }
             parents += repeatElement(steps.count, count: Int(simulation.heap.added) - parents.count)
             steps.append(step)
-            if simulation.referee.checks.firstViolation != nil { failure = simulation.settledChecks.first(where: isWanted) }
+            if simulation.referee.checks.firstViolation != nil || !simulation.exceededCounts.isEmpty {
+                failure = simulation.settledChecks.first(where: isWanted)
+            }
+            isCut = failure == nil && simulation.work(steps: last) > workMaximum
+            if isCut { return }
         }
         guard failure == nil else { return }
         let failures = simulation.failuresAtEnd()

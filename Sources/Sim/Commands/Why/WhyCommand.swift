@@ -59,8 +59,15 @@ package struct WhyCommand {
         let run = try load()
         if let directory { try SimulationCommand.prepare(directory) }
         let pool = FuturePool(run: run, file: file, worker: executable.map { ($0, workerArguments(run.seed)) }, jobs: jobs)
-        let work = try rehearse(in: pool)
-        let journal = RunJournal(run, check: check)
+        let most = budget / Self.runsMinimum
+        let work = try rehearse(in: pool, workMaximum: most)
+        let journal = RunJournal(run, check: check, workMaximum: most)
+        guard !journal.isCut else {
+            throw ScenarioError(
+                file: file, line: nil,
+                message: "a budget of \(budget) is not enough for \(Self.runsMinimum) such runs; make the scenario smaller with "
+                    + "\"patina sim shrink\", or raise --budget")
+        }
         guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
         let rule = run.scenario.rules.first { $0.name == failure.name }
         let witness = rule.flatMap { rule in
@@ -87,6 +94,12 @@ package struct WhyCommand {
         while let line = readLine() { answer((try? Future(line: line))?.outcome(of: run).line ?? "that it does not understand \(line)") }
     }
 
+    /// The first duty that is neglected, whether or not a check fails: `scripts/measure/why.py` counts false alarms by it.
+    package func lapse() throws(ScenarioError) -> String? {
+        let run = try load()
+        return Lapse.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
+    }
+
     private func load() throws(ScenarioError) -> FailingRun {
         let scenario = try Scenario.load(path: file, overrides: overrides)
         let seed = seed ?? scenario.seeds.first
@@ -100,20 +113,13 @@ package struct WhyCommand {
         return arguments + ["--", file]
     }
 
-    /// Runs it where it can do no harm, and says what that costs.
-    private func rehearse(in pool: FuturePool) throws(ScenarioError) -> Int {
-        let most = budget / Self.runsMinimum
-        let outcome = try pool.outcomes(of: [Future(kind: .same, workMaximum: most)])[0]
+    /// Runs it where it can do no harm, and says what that costs. What is above the maximum may still fail before it.
+    private func rehearse(in pool: FuturePool, workMaximum: Int) throws(ScenarioError) -> Int {
+        let outcome = try pool.outcomes(of: [Future(kind: .same, workMaximum: workMaximum)])[0]
         guard !outcome.hasDied else {
             throw ScenarioError(
                 file: file, line: nil,
                 message: "the run ends its process, and only a check that fails can be explained; \"patina sim shrink\" makes it smaller")
-        }
-        guard outcome.work <= most else {
-            throw ScenarioError(
-                file: file, line: nil,
-                message: "a budget of \(budget) is not enough for \(Self.runsMinimum) such runs; make the scenario smaller with "
-                    + "\"patina sim shrink\", or raise --budget")
         }
         return outcome.work
     }
@@ -153,6 +159,7 @@ package struct WhyCommand {
         var findings: [(step: Int, finding: Explanation.Finding)] = []
         findings += open.jumps.prefix(1).map { ($0.after.step, .likely(before: $0.before, after: $0.after)) }
         findings += calm.jumps.prefix(1).map { ($0.after.step, .decided(before: $0.before, after: $0.after)) }
+        if let lapse = Lapse.find(in: run, journal) { findings.append((lapse.step, .neglected(lapse.words))) }
         if let counterpart { findings.append(counterpart) }
         if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
         if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }
@@ -184,7 +191,11 @@ package struct WhyCommand {
         for index in candidates.indices.sorted(by: { candidates[$0].step < candidates[$1].step }) {
             candidates[index].event = words.words(at: candidates[index].step)
             candidates[index].findings = candidates[index].findings.map { finding in
-                if case .shows(let flaw) = finding { .shows(words.readable(flaw)) } else { finding }
+                switch finding {
+                case .shows(let flaw): .shows(words.readable(flaw))
+                case .neglected(let duty): .neglected(words.readable(duty))
+                case .likely, .decided, .needed, .unheard, .setsOff: finding
+                }
             }
         }
         let again = SimulationCommand.reproduction(file: file, seed: run.seed, overrides: overrides, draws: draws)

@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaSimDisk
 import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
@@ -7,8 +8,20 @@ import PatinaStore
 extension Simulation {
     /// The verdicts that nothing can change any more.
     package var settledChecks: [SimulationReport.CheckResult] {
-        guard let ownSQL else { return referee.checks.settled }
-        return referee.checks.settled + (ownSQL.rules.results(in: self, hasWrites: true) + ownSQL.tally.results).filter { !$0.valid }
+        let settled = referee.checks.settled + exceededCounts
+        guard let ownSQL else { return settled }
+        return settled + (ownSQL.rules.results(in: self, hasWrites: true) + ownSQL.tally.results).filter { !$0.valid }
+    }
+
+    /// The checks of metrics that only grow, and are above their bounds already.
+    package var exceededCounts: [SimulationReport.CheckResult] {
+        scenario.checks.compactMap { check in
+            guard case .metric(let name, let atMost?, _) = check, let value = ReportMetrics.counts[name]?.value(referee.metrics) else {
+                return nil
+            }
+            let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
+            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "at \(clock.now) \(detail)")
+        }
     }
 
     /// What is wrong with what a node believes; nil when nothing is, or it is down.
@@ -59,4 +72,7 @@ extension Host {
         get { waiting }
         set { waiting = newValue }
     }
+
+    /// Its store may refuse what it is asked, or hold what nobody wrote. A look at such a disk draws, and takes the run elsewhere.
+    package var hasFailingDisk: Bool { isDamaged || disk.map { $0.isDead || $0.faults != SimulatedDisk.Faults() } == true }
 }

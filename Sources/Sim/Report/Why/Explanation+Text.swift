@@ -40,6 +40,7 @@ extension Explanation {
                 + "\(after.percent) % of futures, \(before.percent) % before"
         case .needed(let without): return "it takes this one, too. Without it \(without.failed) of \(without.futures) such futures fail"
         case .unheard(let node): return "this one is about the same value, and node:\(node) had not heard of it when it wrote"
+        case .neglected(let duty): return "here Patina first fails in a duty: \(duty)"
         case .shows(let flaw): return "here it first shows: \(flaw.hasSuffix(", …") ? flaw.dropLast(3) + " and more" : flaw[...])"
         case .setsOff: return "this led to the event at which it first shows"
         }

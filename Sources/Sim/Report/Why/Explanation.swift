@@ -28,6 +28,8 @@ package struct Explanation: Hashable, Sendable {
         case needed(without: Point)
         /// It has a value in common with the transaction that decides, whose node did not have it yet.
         case unheard(by: Int)
+        /// A node or its store owed something in it, and did not do it.
+        case neglected(String)
         /// Something is wrong after it that was not before.
         case shows(String)
         /// It led to the event at which that shows.
@@ -52,7 +54,7 @@ package struct Explanation: Hashable, Sendable {
             for finding in findings {
                 switch finding {
                 case .likely(let before, _), .decided(let before, _): if before.step >= latest?.step ?? 0 { latest = before }
-                case .needed, .unheard, .shows, .setsOff: return nil
+                case .needed, .unheard, .neglected, .shows, .setsOff: return nil
                 }
             }
             return latest?.step == step - 1 ? nil : latest
@@ -171,6 +173,7 @@ extension Explanation.Finding {
         case .decided: "decided"
         case .needed: "needed"
         case .unheard: "unheard"
+        case .neglected: "neglected"
         case .shows: "shows"
         case .setsOff: "sets-off"
         }

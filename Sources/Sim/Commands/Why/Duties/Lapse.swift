@@ -1,0 +1,49 @@
+import PatinaProtocol
+import PatinaSimEngine
+import PatinaStore
+
+/// A step in which a node or its store owed the cluster something, and did not do it (`docs/why.md`, "Duties").
+///
+/// Futures cannot find such a step: a repair that is left undone is left undone in all of them. So each step is held against what the
+/// protocol promises, as it can be seen from outside: what goes into a node and comes out, what it knows, what its store has.
+struct Lapse: Equatable {
+    let step: Int
+    /// A sentence without its full stop.
+    let words: String
+
+    /// The first up to the end of the journal; nil in a sound cluster.
+    static func find(in run: FailingRun, _ journal: RunJournal) -> Lapse? {
+        let simulation = run.begin()
+        let crossings = Crossings()
+        simulation.crossings = crossings
+        var (peers, answers, chores, lives) = (PeerDuties(), AnswerDuties(), ChoreDuties(), LifeDuties())
+        for step in 1..<(journal.last + 1) {
+            // A look that has taken the run elsewhere ends the search: what follows is not the run that failed.
+            guard let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            (crossings.events, crossings.effects) = ([], [])
+            chores.expect(happening, in: simulation)
+            simulation.process(happening)
+            let words = peers.lapse(in: crossings) ?? answers.lapse(in: crossings) ?? chores.lapse(in: simulation)
+            if let words { return Lapse(step: step, words: words) }
+            if let lapse = lives.lapse(after: happening, at: step, in: simulation) { return lapse }
+        }
+        return nil
+    }
+}
+
+/// One process of a machine.
+struct Life: Hashable {
+    let host: Int
+    let number: Int
+
+    init(_ host: Host) { (self.host, number) = (host.index, host.life) }
+}
+
+extension Host {
+    /// Asks on a connection of its own, which leaves nothing behind. Nil where there is no store that can be asked.
+    func look<Seen>(_ body: (StoreReader) -> Seen?) -> Seen? {
+        guard !hasFailingDisk, let reader = try? process?.store?.makeReader() else { return nil }
+        defer { reader.close() }
+        return body(reader)
+    }
+}

@@ -7,8 +7,6 @@ All files are below $TMPDIR, which needs four times the size of the database. Fo
 import multiprocessing
 import multiprocessing.synchronize
 import os
-import pathlib
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -31,7 +29,7 @@ PAUSE = 0.005
 # Rows by which the new node is seen to have all. Looking at more would map its file into the memory that is measured.
 SAMPLES = 64
 PATIENCE = 3_600
-WAYS = ("copy", "indexed", "aside", "versions")
+WAYS = ("copy", "indexed", "apart", "versions")
 
 
 class Writer:
@@ -92,27 +90,26 @@ def filled(workspace: Workspace, rows: int, lines: str, schema: str = SCHEMA) ->
     return giver
 
 
-def start_aside(taker: Agent, memory: pathlib.Path) -> None:
-    """As near as one machine gets to two: with its database in memory, on processor time that the giver and its client leave."""
-    taker.database = memory / taker.database.name
-    taker.configuration.write_text(taker.configuration.read_text().replace(f"{taker.directory}/{taker.database.name}", str(taker.database)))
-    taker.prefix = ["nice", "-n", "19"]
-    taker.start(wait=False)
-    # Most systems share the processors among sessions first.
-    group = pathlib.Path(f"/proc/{taker.process.pid}/autogroup")
-    if group.exists() and os.getsid(taker.process.pid) == taker.process.pid:
-        group.write_text("19")
+def halves() -> tuple[set[int], set[int]]:
+    """The processors of the giver and its client, and those of the new node and all else: as near as one machine gets to two."""
+    processors = sorted(os.sched_getaffinity(0))
+    if len(processors) < 2:
+        raise SystemExit("the way `apart` takes two processors")
+    return set(processors[:len(processors) // 2]), set(processors[len(processors) // 2:])
 
 
 def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[str]:
     """One line of the table. The limit is the speed of the link or of the disk, in bytes a second."""
     workspace = Workspace(patina)
-    memory = pathlib.Path(tempfile.mkdtemp(prefix="patina-copy-", dir="/dev/shm")) if way == "aside" else None
+    everywhere = os.sched_getaffinity(0)
+    # What is started inherits them.
+    of_giver, of_taker = halves() if way == "apart" else (everywhere, everywhere)
     lines = "copy_above_mb = 0" if way == "versions" else ""
     schema = INDEXED if way == "indexed" else SCHEMA
     try:
         giver = filled(workspace, rows, lines, schema)
         size = giver.database.stat().st_size
+        os.sched_setaffinity(0, of_giver)
         writer = Writer(giver.start())
         time.sleep(quiet)
         alone = writer.end()
@@ -121,10 +118,8 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
         samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
         found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
         writer, began = Writer(giver), time.monotonic()
-        if memory:
-            start_aside(taker, memory)
-        else:
-            taker.start(wait=False)
+        os.sched_setaffinity(0, of_taker)
+        taker.start(wait=False)
         wait_until(taker.answers, 20, "the new node answers")
         client, own = taker.client(120), Writer(taker, pause=0.1)
         wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=0.02)
@@ -134,19 +129,18 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
         by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
         share = f"{size / took / limit:.0%} of {limit / 1e6:.0f} MB/s"
         return [
-            f"{by}, {way}" if way in ("aside", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", share,
+            f"{by}, {way}" if way in ("apart", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", share,
             f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", milliseconds(giving), milliseconds(alone)]
     finally:
         workspace.close()
-        if memory:
-            shutil.rmtree(memory)
+        os.sched_setaffinity(0, everywhere)
 
 
 def main() -> None:
     parsed = arguments(
-        __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(5.0, "seconds for which the giver writes alone"),
+        __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(20.0, "seconds for which the giver writes alone"),
         link=(0, "Mbit/s between the agents, with `unshare` and `tc`; 0: as fast as loopback is"),
-        ways=(",".join(WAYS), "the lines of the table; `aside` needs three times the database in /dev/shm"))
+        ways=(",".join(WAYS), "the lines of the table"))
     ways = parsed.ways.split(",")
     if not set(ways) <= set(WAYS):
         raise SystemExit(f"--ways takes some of {','.join(WAYS)}")
@@ -158,7 +152,7 @@ def main() -> None:
         "A new node",
         f"Two agents on loopback ({machine()}). One has {parsed.rows:,} rows, written {BATCH:,} at a time, and writes a single row every "
         f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows. Both share "
-        "disk and processors; *aside*, the new node has its database in memory and the lowest priority. The disk's speed is that of one "
+        "disk and processors; *apart*, each has half of the processors, the giver with its client. The disk's speed is that of one "
         "file of the same size, written in a row and synced.",
         ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's write p99", "without a new node"],
         [join(parsed.patina, parsed.rows, way, parsed.quiet, limit) for way in ways])

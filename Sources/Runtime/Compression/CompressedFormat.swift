@@ -104,10 +104,13 @@ struct CompressedFormat {
     // MARK: Pieces
 
     /// Each piece is compressed by itself, so that neither end keeps a window for a session.
-    func writePieces(of bytes: ArraySlice<UInt8>, packing: Bool, to result: inout [UInt8]) {
+    ///
+    /// - Parameter between: is called before each.
+    func writePieces(of bytes: ArraySlice<UInt8>, packing: Bool, to result: inout [UInt8], between: () -> Void = {}) {
         var rest = bytes
         var size = CompressionLimits.pieceBytes
         while !rest.isEmpty {
+            between()
             let piece = rest.prefix(size)
             let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil, packing: packing)
             guard (block?.bytes.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {

@@ -46,7 +46,9 @@ extension PeerCompression {
     }
 
     /// What the transport is to write for these bytes of the node.
-    func encode(_ bytes: [UInt8], in session: SessionID) -> [UInt8] {
+    ///
+    /// - Parameter between: is called now and then while many are compressed.
+    func encode(_ bytes: [UInt8], in session: SessionID, between: () -> Void = {}) -> [UInt8] {
         guard isEnabled else { return bytes }
         var sent = bytes
         switch sessions.outgoing[session] {
@@ -61,7 +63,7 @@ extension PeerCompression {
             format.writePieces(of: bytes.dropFirst(Envelope.overhead), packing: packing, to: &sent)
         case .inPieces(let packing):
             sent = []
-            format.writePieces(of: bytes[...], packing: packing, to: &sent)
+            format.writePieces(of: bytes[...], packing: packing, to: &sent, between: between)
         case nil: break
         }
         counted.rawBytes += UInt64(bytes.count)

@@ -308,7 +308,8 @@ final class NodeDriver: @unchecked Sendable {
             compression?.opened(session, with: address)
             running?.transport.openSession(session, to: address)
         case .writeSession(let session, let bytes):
-            if let encoded = compression?.encode(bytes, in: session) { running?.transport.writeSession(session, encoded) }
+            guard let encoded = compression?.encode(bytes, in: session, between: { loop.courtesy.offer() }) else { return }
+            running?.transport.writeSession(session, encoded)
         case .finishSession(let session):
             compression?.finished(session)
             running?.transport.finishSession(session)
@@ -348,7 +349,10 @@ final class NodeDriver: @unchecked Sendable {
             let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, for: node, isWrite: false) }
             }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
-            if let task = request.copy { return running?.copies.perform(task) { answer(.copied($0)) } ?? () }
+            if let task = request.copy {
+                loop.courtesy.keep(for: CopyThread.courteousTime)
+                return running?.copies.perform(task) { answer(.copied($0)) } ?? ()
+            }
             running?.readers.read(request, completion: answer)
         }
     }

@@ -49,6 +49,7 @@ struct PacketBatch {
             to: connection.path.remote, address: connection.remote, from: connection.source, over: connection.path.socket)
         start = end
         packets = 0
+        endpoint.loop.courtesy.offer()
     }
 }
 

@@ -21,6 +21,9 @@ final class CopyThread: Sendable {
     /// usual slice it would wait for the end of theirs each time. A low priority of this thread does not help it, and can starve the copy.
     private static let writerSlice = Duration.microseconds(200)
 
+    /// So long after each task, this thread and the one that sends what it has read let others go first (`Courtesy`).
+    static let courteousTime = Duration.seconds(1)
+
     private let readers: ReaderSource
     private let writer: ThreadNumber
     private let state = Monitor(State())
@@ -44,8 +47,12 @@ final class CopyThread: Sendable {
         let usual = ThreadNumber.current.slice
         if let usual { writer.ask(forSlice: min(usual, Self.writerSlice)) }
         defer { if let usual { writer.ask(forSlice: usual) } }
+        let courtesy = Courtesy()
         let source = CopySource(readers)
-        while let job = next(isIdle: source.isIdle) { job.answer(source.perform(job.task)) }
+        while let job = next(isIdle: source.isIdle) {
+            courtesy.keep(for: Self.courteousTime)
+            job.answer(source.perform(job.task) { courtesy.offer() })
+        }
     }
 
     /// Nil when the thread is to end.

@@ -23,16 +23,18 @@ package final class CopySource {
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.
-    package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
+    ///
+    /// - Parameter between: is called for each row of a copy that is made.
+    package func perform(_ task: CopyTask, between: () -> Void = {}) -> CopyResult { perform(task, writer: nil, between: between) }
 
     /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
-    func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
+    func perform(_ task: CopyTask, writer: ClockTables?, between: () -> Void = {}) -> CopyResult {
         do throws(StoreError) {
             switch task {
             case .estimate(let wants):
                 return .facts(try inSnapshot(writer) { (clocks) throws(StoreError) in try facts(about: wants, clocks) })
             case .make(let isFirst):
-                do throws(StoreError) { return try make(isFirst: isFirst, writer) } catch {
+                do throws(StoreError) { return try make(isFirst: isFirst, writer, between) } catch {
                     drop()
                     throw error
                 }
@@ -49,7 +51,7 @@ package final class CopySource {
         }
     }
 
-    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
+    private func make(isFirst: Bool, _ writer: ClockTables?, _ between: () -> Void) throws(StoreError) -> CopyResult {
         if isFirst {
             drop()
             let spool = try CopySpool(beside: location)
@@ -57,7 +59,7 @@ package final class CopySource {
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
                     let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
-                    while try !maker.step() {}
+                    while try !maker.step(between) {}
                 }
                 return .made(bytes: spool.count, isWhole: true)
             }
@@ -67,7 +69,7 @@ package final class CopySource {
                 throw error
             }
         }
-        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no copy is being made") }
+        guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
         return .made(bytes: spool.count, isWhole: isWhole)
     }

@@ -128,8 +128,8 @@ test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writ
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 
 .PHONY: measure-why
-measure-why: release ## Ask `patina sim why` about every mutant, and print the tables of results/why.md (ONLY="cell-dropped foreign-hand")
-	python3 scripts/measure/why.py --patina $(RELEASE) $(ONLY)
+measure-why: release ## Ask `patina sim why` about every mutant, and print the tables of results/why.md (ONLY="cell-dropped foreign-hand"; OPTIONS="--help")
+	python3 scripts/measure/why.py --patina $(RELEASE) $(OPTIONS) $(ONLY)
 
 test-subscriptions: deps release ## Kill agents under 1,000 subscribers for 10 minutes: nobody misses a change (OPTIONS="--seconds 60")
 	python3 scripts/soak/subscriptions.py --patina $(RELEASE) $(OPTIONS)

@@ -50,6 +50,55 @@ def test_mutant(workspace: Workspace) -> None:
     check_equal(why(workspace, *options, "--misdeeds", f"{step - 1},{step}").stdout.split(), ["false", "true"], "misdeeds")
 
 
+# For each duty a mutant that neglects it, its scenario, and what is said.
+DUTIES = (
+    ("later-kind-spoils-all", "mixed-versions", "sent no acknowledgement"),
+    ("suspicion-never-refuted", "buried-alive", "did not object"),
+    ("digest-ignored", "never-caught-up", "took no note"),
+    ("sync-never-opened", "never-caught-up", "opened with nobody"),
+    ("confirmed-early", "confirmed-early", "which its store does not have"),
+    ("served-as-empty", "divergence", "nothing is left"),
+    ("audit-first-slice", "audit-slices", "did not go on with the audit"),
+    ("audit-blind", "audit", "of no difference"),
+    ("audit-voteless", "audit", "told of none"),
+    ("audit-half-row", "audit", "not what the audit had decided"),
+    ("waiting-forgotten", "waiting-rows", "does not go on with them"),
+    ("tombstones-hasty", "storage-code", "forgot a deletion"),
+    ("generation-not-raised", "resurrection", "which its last process had used"),
+    ("log-thrown-away", "storage-code", "was gone at its next start"),
+    ("twin-overlooked", "twins", "did nothing to part"),
+    ("twin-stays", "twins", "and kept it"),
+    ("twin-forgets", "twins", "left what it had written"),
+)
+
+
+def test_duties(workspace: Workspace) -> None:
+    """Each duty is seen to be neglected by its mutant, and none in the same scenarios without one, or in a swarm."""
+    for mutant, scenario, words in DUTIES:
+        said = why(workspace, f"scenarios/negative/{scenario}.toml", "--seed", "1", "--mutant", mutant, "--lapse").stdout
+        check(words in said, f"{mutant}: {said}")
+    sound = [[f"scenarios/negative/{scenario}.toml"] for scenario in sorted({scenario for _, scenario, _ in DUTIES})]
+    for arguments in sound + [["scenarios/smoke/swarm-small.toml", "--swarm", "--seed", seed] for seed in "12345"]:
+        check_equal(why(workspace, *arguments, "--lapse").stdout.strip(), "none", f"a lapse in {arguments}")
+
+
+def test_repair_left_undone(workspace: Workspace) -> None:
+    """Futures find the fault that needed a repair; the event in which that was due stands behind it, with the names of nodes."""
+    options = ["scenarios/negative/buried-alive.toml", "--seed", "1", "--mutant", "suspicion-never-refuted"]
+    answer = json.loads(why(workspace, *options, "--json").stdout)
+    check('the fault "cut" began' in answer["candidates"][0]["event"], answer["sentence"])
+    neglected = having(answer, "neglected")
+    check(neglected in answer["candidates"][:3] and "got a membership" in neglected["event"], f"{answer['candidates']}")
+    check_equal(why(workspace, *options, "--misdeeds", neglected["step"]).stdout.strip(), "true", "the misdeed")
+
+
+def test_count_above_its_bound(workspace: Workspace) -> None:
+    """A storm that is too large to be run again and again is explained up to where a count passes its bound, and by its fault."""
+    answer = json.loads(why(workspace, "scenarios/negative/cert-expiry-storm.toml", "--mutant", "retry-at-once", "--json").stdout)
+    check('the fault "expired" began' in having(answer, "decided")["event"], f"too few refusals count as too many: {answer['calm']}")
+    check("401.0 is more than 400.0" in answer["objection"] and having(answer, "shows")["seconds"] < 7, answer["objection"])
+
+
 def test_nothing_to_explain(workspace: Workspace) -> None:
     """A run that holds, a check that does not fail and a budget that is too small are told, with what to do."""
     for arguments, words in (

@@ -133,7 +133,7 @@ def mutants(workspace, scenario):
 
 
 def test_mutants(workspace):
-    """Each scenario that names mutants holds without them, and fails with each of them within 500 seeds."""
+    """Each scenario that names mutants holds without them, and fails with each of them within 500 seeds, at one that holds without."""
     found = [each for each in scenarios(workspace, "negative") if mutants(workspace, each)]
     check(found, "no scenario names a mutant")
     listed = run([workspace.patina, "sim", "mutants", "--list"], cwd=workspace.root, expect=0, timeout=60).stdout
@@ -141,16 +141,18 @@ def test_mutants(workspace):
         check(report(workspace, scenario, "--seed", "1")["valid"], f"{scenario} fails without a mutant")
         for name in mutants(workspace, scenario):
             check(f"`{name}`" in listed, f"{scenario}: {name} is not listed")
-            for seed in range(1, 501):
-                done = run(
-                    [workspace.patina, "sim", "run", scenario, "--seed", str(seed), "--mutant", name], cwd=workspace.root, expect=None, timeout=120)
-                check(done.returncode in (0, 1), f"{scenario} with {name}: exit {done.returncode}: {done.stderr}")
-                if done.returncode == 1:
-                    check(f"--mutant {name}" in done.stdout, f"{scenario} with {name}: the line that reproduces it does not name it")
-                    print(f"    {name} dies in {scenario} at seed {seed}")
-                    break
-            else:
-                check(False, f"{name} survives 500 seeds of {scenario}")
+        table = run([workspace.patina, "sim", "mutants", scenario, "--seeds", "500"], cwd=workspace.root, expect=0, timeout=900).stdout
+        deaths = re.findall(r"^\| `(.*)` \| .* \| (\d+) \|", table, re.MULTILINE)
+        check_equal([name for name, _ in deaths], mutants(workspace, scenario), f"{scenario}: the mutants that die")
+        for name, seed in deaths:
+            print(f"    {name} dies in {scenario} at seed {seed}")
+    done = simulate(workspace, scenario, "--seed", seed, "--mutant", name, expect=1)
+    check(f"--mutant {name}" in done.stdout, f"{scenario} with {name}: the line that reproduces it does not name it")
+    # It fails by itself, and what fails so finds no mutant.
+    (workspace.directory / "vain.toml").write_text(
+        (workspace.root / found[0]).read_text() + '\n[[check]]\nmetric = "transactions.acknowledged"\nat_most = 0\n')
+    table = run([workspace.patina, "sim", "mutants", "vain.toml", "--seeds", "1"], cwd=workspace.directory, expect=1, timeout=120).stdout
+    check("none of 1" in table, f"a failure without the mistake counts as a find: {table}")
     done = run([workspace.patina, "sim", "run", found[0], "--mutant", "none-such"], cwd=workspace.root, expect=2, timeout=60)
     check("none-such" in done.stderr, f"an unknown mutant: {done.stderr}")
 

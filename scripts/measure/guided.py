@@ -124,7 +124,7 @@ def cell(searches: list[Search]) -> str:
     return f"{per_find(searches):.1f}" + ("" if found == len(searches) else f" ({found} of {len(searches)})")
 
 
-def measure(options: argparse.Namespace, group: str) -> None:
+def measure(options: argparse.Namespace, group: str) -> list[dict[str, list[Search]]]:
     ways = options.ways.split(",")
     repetitions = range(options.first, options.first + options.repetitions)
     print(f"\n{group}: seeds for one find; repetitions {repetitions[0]} to {repetitions[-1]}, at most {options.cap} seeds each\n")
@@ -136,6 +136,11 @@ def measure(options: argparse.Namespace, group: str) -> None:
             rows.append({way: [each.result() for each in begun[way]] for way in ways})
             print(f"| `{target.name}` | {' | '.join(cell(rows[-1][way]) for way in ways)} |", flush=True)
     print()
+    sum_up(rows, ways)
+    return rows
+
+
+def sum_up(rows: list[dict[str, list[Search]]], ways: list[str]) -> None:
     for way in ways:
         searches = [each for row in rows for each in row[way]]
         line = (
@@ -158,8 +163,10 @@ def main() -> None:
     parser.add_argument("--cap", type=int, default=100, help="seeds after which a search gives up")
     parser.add_argument("--jobs", type=int, default=2, help="searches at the same time")
     options = parser.parse_args()
-    for group in options.groups.split(","):
-        measure(options, group)
+    groups = {group: measure(options, group) for group in options.groups.split(",")}
+    if groups.keys() >= RARE.keys():
+        print("\nthe mutants of both swarms together\n")
+        sum_up([row for group in RARE for row in groups[group]], options.ways.split(","))
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     print(f"\n{usage.ru_utime + usage.ru_stime:.0f} CPU seconds")
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Measures how often `patina sim why` names the event in which a mutant did its misdeed, and prints the tables of results/why.md.
 
-A case is a mutant in a scenario that names it, with the first seed that fails. An event is *right* when a sound cluster in the same state
-would have come out of it otherwise (Sources/Sim/Commands/MutantMisdeeds.swift). Another process is asked that, after `why` has answered.
+A case is a mutant in a scenario that names it, with the first seed that fails, and holds without the mutant. An event is *right* when
+a sound cluster in the same state would have come out of it otherwise (Sources/Sim/Commands/MutantMisdeeds.swift). Another process is asked
+that, after `why` has answered.
 """
 
 import argparse
@@ -13,6 +14,7 @@ import resource
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,19 +24,8 @@ FIRST = 3
 SEEDS = 500
 GOAL_SHARE = 0.9
 GOAL_SECONDS = 60
-# Mutants that fail to deal with a fault, and the faults of their scenarios that they fail to deal with. To name one of these is to name
-# the occasion and not the misdeed: it is counted apart, and never as right.
-OCCASIONS = {
-    "audit-": ("changed", "deleted"),
-    "twin-": ("copy",),
-    "sync-never-opened": ("cut", "crash"),
-    "digest-ignored": ("cut", "crash"),
-    "suspicion-never-refuted": ("cut",),
-    "waiting-forgotten": ("most", "last"),
-    "later-": ("upgrade",),
-    "retry-at-once": ("expired",),
-    "stall-spreads": ("stall",),
-}
+# Scenarios without a mistake, in whose runs no duty may be found neglected.
+SOUND = ("scenarios/smoke/swarm-small.toml", "scenarios/smoke/swarm-five.toml")
 
 
 @dataclass
@@ -44,8 +35,8 @@ class Case:
     seed: int
     # Of the first candidate that is right, from 1; None: none is.
     rank: int | None
-    names_occasion: bool
-    first: str
+    # The kinds of findings that speak for that one.
+    kinds: list[str]
     futures: int
     is_exhausted: bool
     cpu_seconds: float
@@ -69,11 +60,16 @@ def sim(patina: str, *arguments: str, codes: tuple[int, ...] = (0,)) -> subproce
     return done
 
 
-def measure(patina: str, file: Path, mutant: str, guesses: int) -> Case:
-    def run(seed: int) -> list[str]:
-        return [str(file.relative_to(ROOT)), "--seed", str(seed), "--mutant", mutant]
+def measure(patina: str, file: Path, mutant: str, first: int, guesses: int) -> Case:
+    def run(seed: int, mistake: str = mutant) -> list[str]:
+        return [str(file.relative_to(ROOT)), "--seed", str(seed), "--mutant", mistake]
 
-    seed = next((seed for seed in range(1, SEEDS + 1) if sim(patina, "run", *run(seed), codes=(0, 1)).returncode == 1), None)
+    def fails(seed: int, mistake: str) -> bool:
+        return sim(patina, "run", *run(seed, mistake), codes=(0, 1)).returncode == 1
+
+    # As `Mutant.bystander`.
+    idle = "backfill-sent" if mutant.startswith("twin") else "twin-stays"
+    seed = next((seed for seed in range(first, first + SEEDS) if fails(seed, mutant) and not fails(seed, idle)), None)
     if seed is None:
         sys.exit(f"{mutant} survives {SEEDS} seeds of {file.name}")
     cpu, wall = cpu_of_children(), time.monotonic()
@@ -82,53 +78,69 @@ def measure(patina: str, file: Path, mutant: str, guesses: int) -> Case:
     if done.returncode == 2:
         if "is not enough" not in done.stderr:
             sys.exit(done.stderr)
-        return Case(file.stem, mutant, seed, None, False, "none: the run is too large for the budget", 0, False, cpu, wall, [])
+        return Case(file.stem, mutant, seed, None, [], 0, True, cpu, wall, [])
     answer = json.loads(done.stdout)
     candidates = answer["candidates"]
     draws = random.Random(f"{file.stem} {mutant}")
     steps = [each["step"] for each in candidates] + [draws.randint(1, answer["open"][-1]["step"]) for _ in range(guesses)]
     truths = [line == "true" for line in sim(patina, "why", *run(seed), "--misdeeds", ",".join(map(str, steps))).stdout.split()]
     rank = next((place + 1 for place, each in enumerate(candidates) if truths[place] and each["is_single_event"]), None)
-    faults = [fault for prefix, faults in OCCASIONS.items() if mutant.startswith(prefix) for fault in faults]
-    occasion = any(each["event"].startswith(f'the fault "{fault}"') for each in candidates[:FIRST] for fault in faults)
-    return Case(file.stem, mutant, seed, rank, occasion, candidates[0]["event"] if candidates else "none", answer["futures"],
-                answer["budget_exhausted"], cpu, wall, truths[len(candidates):])
+    kinds = [finding["kind"] for finding in candidates[rank - 1]["findings"]] if rank else []
+    return Case(file.stem, mutant, seed, rank, kinds, answer["futures"], answer["budget_exhausted"], cpu, wall, truths[len(candidates):])
 
 
 def row(case: Case) -> str:
-    verdict = f"{case.rank}." if case.is_right else "no, its occasion" if case.names_occasion else "no"
+    verdict = f"{case.rank}. | {', '.join(case.kinds)}" if case.is_right else "**no** |"
     futures = f"{case.futures}{' (all of the budget)' if case.is_exhausted else ''}"
-    return f"| `{case.mutant}` | {case.scenario} | {case.seed} | {verdict} | {futures} | {case.cpu_seconds:.1f} | {case.first} |"
+    return f"| `{case.mutant}` | {case.scenario} | {case.seed} | {verdict} | {futures} | {case.wall_seconds:.1f} |"
 
 
 def summary(cases: list[Case]) -> list[str]:
-    right = sum(case.is_right for case in cases)
+    right = [case for case in cases if case.is_right]
     guesses = [guess for case in cases for guess in case.guesses]
-    seconds = sorted(case.cpu_seconds for case in cases)
+    seconds = sorted(case.wall_seconds for case in cases)
     return [
         "| of the cases | |",
         "|---|---:|",
-        f"| the right event is among the first {FIRST} | {right} of {len(cases)} |",
+        f"| the right event is among the first {FIRST} | {len(right)} of {len(cases)} |",
         f"| it is the first | {sum(case.rank == 1 for case in cases)} |",
-        f"| it is not, and the fault that the mutant fails to deal with is | {sum(c.names_occasion and not c.is_right for c in cases)} |",
+        f"| nothing but a neglected duty speaks for it | {sum(case.kinds == ['neglected'] for case in right)} |",
         f"| steps drawn at random that would have been right | {sum(guesses)} of {len(guesses)} |",
-        f"| CPU seconds of one explanation: median, most | {seconds[len(seconds) // 2]:.1f}, {seconds[-1]:.1f} |",
+        f"| seconds of one explanation with two jobs: median, most | {seconds[len(seconds) // 2]:.1f}, {seconds[-1]:.1f} |",
+        f"| CPU seconds, most | {max(case.cpu_seconds for case in cases):.1f} |",
     ]
+
+
+def false_alarms(patina: str, seeds: int) -> int:
+    """Prints the duties that are said to be neglected where there is no mistake, and returns how many."""
+    files = [path for path in sorted((ROOT / "scenarios").glob("*/*.toml")) if path.parent.name != "scale"]
+    runs = [[str(path.relative_to(ROOT))] for path in files]
+    runs += [[file, "--swarm", "--seed", str(seed)] for file in SOUND for seed in range(1, seeds + 1)]
+    with ThreadPoolExecutor(2) as pool:
+        answers = list(pool.map(lambda run: sim(patina, "why", *run, "--lapse").stdout.strip(), runs))
+    alarms = [f"{' '.join(run)}: {said}" for run, said in zip(runs, answers, strict=True) if said != "none"]
+    print(*alarms, f"{len(alarms)} alarms in {len(files)} scenarios and {len(runs) - len(files)} runs of swarms", sep="\n")
+    return len(alarms)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--patina", default=str(ROOT / ".build/release/patina"))
     parser.add_argument("--guesses", type=int, default=4, help="steps of each case that are drawn at random and judged, too")
+    parser.add_argument("--from", dest="first", type=int, default=1, help="the seed at which the search for one that fails begins")
+    parser.add_argument("--sound", type=int, help="in place of all that: look for false alarms, in so many seeds of each swarm")
     parser.add_argument("only", nargs="*", help="mutants; all without")
     options = parser.parse_args()
+    patina = str(Path(options.patina).resolve())
+    if options.sound is not None:
+        return 1 if false_alarms(patina, options.sound) else 0
     cases = []
-    print("| mutant | scenario | seed | right | futures | CPU s | the first event that is named |\n|---|---|---:|---|---:|---:|---|")
+    print("| mutant | scenario | seed | right | by | futures | seconds |\n|---|---|---:|---|---|---:|---:|")
     for file in sorted((ROOT / "scenarios").glob("*/*.toml")):
         for line in re.findall(r"^# mutants: (.*)$", file.read_text(), re.MULTILINE):
             for mutant in (word.strip() for word in line.split(",")):
                 if not options.only or mutant in options.only:
-                    cases.append(measure(str(Path(options.patina).resolve()), file, mutant, options.guesses))
+                    cases.append(measure(patina, file, mutant, options.first, options.guesses))
                     print(row(cases[-1]), flush=True)
     if not cases:
         sys.exit("no scenario names such a mutant; patina sim mutants lists them")

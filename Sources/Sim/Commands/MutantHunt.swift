@@ -18,7 +18,7 @@ public struct MutantHunt {
     public static let header = "| mutant | scenario | dies at seed | what is found |\n|---|---|---:|---|\n"
 
     /// - Parameter show: is given each line of the table when it is known.
-    /// - Returns: true when every scenario held without a mutant and every mutant was found.
+    /// - Returns: true when every mutant was found, with a seed that holds without it.
     /// - Throws: when a file cannot be read, or names a mutant that there is not.
     public func run(_ show: (String) -> Void) throws(ScenarioError) -> Bool {
         var isComplete = true
@@ -26,8 +26,12 @@ public struct MutantHunt {
             let scenario = try Scenario.load(path: file)
             for mutant in try Self.mutants(in: file) {
                 let found = (1...max(1, seeds)).lazy.compactMap { seed -> (seed: UInt64, checks: [String])? in
-                    let report = Simulation(scenario: scenario, seed: seed, mutant: mutant).run()
-                    return report.valid ? nil : (seed, report.checks.filter { !$0.valid }.map(\.name))
+                    func failing(with mutant: Mutant) -> [String] {
+                        Simulation(scenario: scenario, seed: seed, mutant: mutant).run().checks.filter { !$0.valid }.map(\.name)
+                    }
+                    let checks = failing(with: mutant)
+                    // A run that fails without the mistake, too, has not found it.
+                    return !checks.isEmpty && failing(with: mutant.bystander).isEmpty ? (seed, checks) : nil
                 }.first
                 if found == nil { isComplete = false }
                 let end = found.map { "\($0.seed) | \($0.checks.joined(separator: ", "))" } ?? "none of \(seeds) | nothing"

@@ -166,6 +166,8 @@ package final class Process {
     var checkpointer: Checkpointer?
     /// The store as it was verified last.
     var verified: VerifiedState?
+    /// The digest of its rows as it was taken last: a check that waits for rows to agree asks ten times a second.
+    var content: (digest: Fingerprint, of: VerifiedState)?
     /// Small databases should meet checkpoints, too.
     var log = LogGrowth(enough: 200)
 

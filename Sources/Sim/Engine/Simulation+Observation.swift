@@ -18,8 +18,14 @@ extension Simulation: ClusterView {
     }
 
     package func contentDigest(at host: Host) throws(UnreadableContent) -> Fingerprint? {
+        guard let process = host.process, let store = process.store else { return nil }
+        // A disk that fails now and then draws for each read.
+        let state = host.hasFailingDisk ? nil : VerifiedState(store)
+        if let known = process.content, known.of == state { return known.digest }
         do throws(StoreError) {
-            return try host.process?.store?.contentFingerprint()
+            let digest = try store.contentFingerprint()
+            process.content = state.map { (digest, $0) }
+            return digest
         } catch {
             throw UnreadableContent("\(error)")
         }

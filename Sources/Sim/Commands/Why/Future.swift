@@ -92,6 +92,11 @@ struct Future: Hashable {
     func outcome(of run: FailingRun) -> Outcome {
         let simulation = run.begin()
         simulation.advance(steps: steps)
+        return outcome(from: simulation)
+    }
+
+    /// - Parameter simulation: the run after `steps`, which is used up.
+    func outcome(from simulation: Simulation) -> Outcome {
         var done = steps
         if kind == .shaken { simulation.network.reseed(Random(seed: number)) }
         if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }

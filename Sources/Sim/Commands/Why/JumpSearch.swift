@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaSimEngine
 import PatinaSimReport
 import PatinaSimScenario
 
@@ -34,6 +35,8 @@ final class Explorer {
 
     /// Of each future whether it fails. One that is open may fail with any row; the others must with the witness.
     func failures(_ futures: [(kind: Future.Kind, steps: Int, number: Int)], until: Instant = .zero) throws(ScenarioError) -> [Bool] {
+        // A number with two bounds that is too small has not failed as one that was too large.
+        let isExcess = journal.failure?.detail.contains(MetricBound.excess) == true
         let outcomes = try pool.outcomes(
             of: futures.map {
                 Future(
@@ -46,7 +49,8 @@ final class Explorer {
         cost.work += outcomes.reduce(0) { $0 + ($1.hasDied ? workOfRun : $1.work) }
         progress(WhyCommand.Progress(futures: cost.futures, percent: min(100, cost.work / max(1, cost.budget / 100))))
         return zip(futures, outcomes).map { future, outcome in
-            outcome.objection.map { future.kind == .open || witness?.isShown(in: $0) != false } ?? false
+            guard let objection = outcome.objection, objection.contains(MetricBound.excess) == isExcess else { return false }
+            return future.kind == .open || witness?.isShown(in: objection) != false
         }
     }
 }

@@ -89,9 +89,15 @@ package struct WhyCommand {
     }
 
     /// The other end of the pool: answers each line of standard input with one, until it ends.
+    ///
+    /// - Parameter answer: is called in a copy of this process, and must have written the line when it returns.
     package func serve(answer: (String) -> Void) throws(ScenarioError) {
-        let run = try load()
-        while let line = readLine() { answer((try? Future(line: line))?.outcome(of: run).line ?? "that it does not understand \(line)") }
+        var trunk = Trunk(try load())
+        while let line = readLine() {
+            guard let future = try? Future(line: line) else { return answer("that it does not understand \(line)") }
+            // By its end the pool learns that a future has ended its process.
+            guard trunk.branch(future, answer: { answer($0.line) }) else { return }
+        }
     }
 
     /// The first duty that is neglected, whether or not a check fails: `scripts/measure/why.py` counts false alarms by it.

@@ -281,11 +281,14 @@ package struct CheckBoard {
 }
 
 /// Whether a number is within bounds.
-enum MetricBound {
+package enum MetricBound {
+    /// What an objection says of a number that is too large.
+    package static let excess = " is more than "
+
     /// Bounds in thousandths.
     static func judge(_ value: Double, atMost: Int?, atLeast: Int?) -> (valid: Bool, detail: String) {
         let scaled = (value * 1_000).rounded()
-        if let atMost, scaled > Double(atMost) { return (false, "\(value) is more than \(Double(atMost) / 1_000)") }
+        if let atMost, scaled > Double(atMost) { return (false, "\(value)\(excess)\(Double(atMost) / 1_000)") }
         if let atLeast, scaled < Double(atLeast) { return (false, "\(value) is less than \(Double(atLeast) / 1_000)") }
         return (true, "\(value)")
     }

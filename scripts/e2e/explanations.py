@@ -78,6 +78,8 @@ def test_duties(workspace: Workspace) -> None:
         said = why(workspace, f"scenarios/negative/{scenario}.toml", "--seed", "1", "--mutant", mutant, "--lapse").stdout
         check(words in said, f"{mutant}: {said}")
     sound = [[f"scenarios/negative/{scenario}.toml"] for scenario in sorted({scenario for _, scenario, _ in DUTIES})]
+    # There nodes pass on the confirmations of others, also of versions that they lack themselves.
+    sound.append(["scenarios/broadcast/confirmed.toml"])
     for arguments in sound + [["scenarios/smoke/swarm-small.toml", "--swarm", "--seed", seed] for seed in "12345"]:
         check_equal(why(workspace, *arguments, "--lapse").stdout.strip(), "none", f"a lapse in {arguments}")
 

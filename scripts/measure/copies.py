@@ -122,7 +122,7 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
         taker.start(wait=False)
         wait_until(taker.answers, 20, "the new node answers")
         client, own = taker.client(120), Writer(taker, pause=0.1)
-        wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=0.02)
+        wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=max(0.02, rows / 1e8))
         took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
         waited = own.end(100)
         wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)

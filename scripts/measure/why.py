@@ -25,7 +25,7 @@ SEEDS = 500
 GOAL_SHARE = 0.9
 GOAL_SECONDS = 60
 # Scenarios without a mistake, in whose runs no duty may be found neglected.
-SOUND = ("scenarios/smoke/swarm-small.toml", "scenarios/smoke/swarm-five.toml")
+SOUND = [f"scenarios/{name}.toml" for name in ("smoke/swarm-small", "smoke/swarm-five", "smoke/swarm-changes", "copies/swarm")]
 
 
 @dataclass

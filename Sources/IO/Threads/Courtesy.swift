@@ -4,16 +4,21 @@ import PatinaProtocol
 /// Lets threads that wait for this processor go first, in the middle of work that nobody waits for. For one thread.
 ///
 /// A thread that wakes beside a busy one often has to wait for the kernel's next tick, 4 ms with Debian's, whatever their priorities are.
-/// An answer that takes three threads meets that three times. Where nobody waits, an offer costs a system call.
+/// A commit that is synced wakes six times. Where nobody waits, an offer costs a system call.
 package final class Courtesy {
     /// Work between two offers.
-    static let interval = Duration.microseconds(100)
+    private static let interval = Duration.microseconds(100)
+    /// Others are given so many times the time that has passed outside of offers, and so much in a row. Newer kernels take the rest of a
+    /// time slice for each offer: without a bound, the work would hardly go on where others fill the processor.
+    private static let generosity = 4
+    private static let creditMaximum = Duration.milliseconds(20)
 
     private let clock: () -> Instant
     private let yield: () -> Void
-    private var next = Instant.zero
     /// Nil: no offers are made.
     private var until: Instant?
+    private var last = Instant.zero
+    private var credit = Duration.zero
 
     /// The parameters are for tests.
     package init(clock: @escaping () -> Instant = { .now }, yield: @escaping () -> Void = { sched_yield() }) {
@@ -26,12 +31,17 @@ package final class Courtesy {
     /// To be called often. Does nothing until `interval` has passed.
     package func offer() {
         guard let until else { return }
-        let began = clock()
-        guard began < until else { return self.until = nil }
-        guard began >= next else { return }
+        let now = clock()
+        guard now < until else {
+            self.until = nil
+            return
+        }
+        guard now >= last + Self.interval else { return }
+        credit = min(credit + (now - last) * Self.generosity, Self.creditMaximum)
+        last = now
+        guard credit > .zero else { return }
         yield()
-        // The kernel takes the rest of a time slice for each offer. On a processor that others fill, the work would hardly go on.
-        let ended = clock()
-        next = ended + max(Self.interval, (ended - began) / 2)
+        last = clock()
+        credit -= last - now
     }
 }

@@ -9,8 +9,8 @@ package struct Overheard: Sendable {
     package private(set) var digest: (of: ActorID, value: Fingerprint)?
     /// Members that are said to be suspected or down.
     package private(set) var accused: [Member] = []
-    /// Versions that the sender says it has.
-    package private(set) var confirmed: [ActorVersion] = []
+    /// Versions that a member says it has: the sender, or one whose answer it passes on.
+    package private(set) var confirmed: [(holder: ActorID, version: ActorVersion)] = []
 
     /// Of bytes that this build cannot read, nothing.
     package init(_ bytes: [UInt8]) {
@@ -35,8 +35,8 @@ package struct Overheard: Sendable {
 
     private mutating func takeRecords(from reader: inout ByteReader) throws(MalformedInput) {
         while !reader.isAtEnd {
-            guard case .confirmation(let list, _)? = try BroadcastRecord.read(from: &reader) else { continue }
-            confirmed += list.versions.map { ActorVersion(list.actor, $0) }
+            guard case .confirmation(let list, let holder)? = try BroadcastRecord.read(from: &reader) else { continue }
+            confirmed += list.versions.map { (holder, ActorVersion(list.actor, $0)) }
         }
     }
 }

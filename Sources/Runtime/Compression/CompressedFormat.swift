@@ -105,12 +105,11 @@ struct CompressedFormat {
 
     /// Each piece is compressed by itself, so that neither end keeps a window for a session.
     ///
-    /// - Parameter between: is called before each.
+    /// - Parameter between: is called after each that is full.
     func writePieces(of bytes: ArraySlice<UInt8>, packing: Bool, to result: inout [UInt8], between: () -> Void = {}) {
         var rest = bytes
         var size = CompressionLimits.pieceBytes
         while !rest.isEmpty {
-            between()
             let piece = rest.prefix(size)
             let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil, packing: packing)
             guard (block?.bytes.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {
@@ -121,6 +120,7 @@ struct CompressedFormat {
             let header = block.map { ($0.isPacked ? Self.packedPiece : 0) | $0.bytes.count << 1 | 1 } ?? piece.count << 1
             for place in 0..<Self.pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
             if let block { result += block.bytes } else { result += piece }
+            if piece.count == size { between() }
         }
     }
 

@@ -350,7 +350,7 @@ final class NodeDriver: @unchecked Sendable {
             }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
             if let task = request.copy {
-                loop.courtesy.keep(for: CopyThread.courteousTime)
+                if case .read = task { loop.courtesy.keep(for: CopyThread.courteousTime) }
                 return running?.copies.perform(task) { answer(.copied($0)) } ?? ()
             }
             running?.readers.read(request, completion: answer)

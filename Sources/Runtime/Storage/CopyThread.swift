@@ -21,7 +21,7 @@ final class CopyThread: Sendable {
     /// usual slice it would wait for the end of theirs each time. A low priority of this thread does not help it, and can starve the copy.
     private static let writerSlice = Duration.microseconds(200)
 
-    /// So long after each task, this thread and the one that sends what it has read let others go first (`Courtesy`).
+    /// So long after a task has begun, this thread and the one that sends what it reads let others go first (`Courtesy`).
     static let courteousTime = Duration.seconds(1)
 
     private let readers: ReaderSource

@@ -11,6 +11,8 @@ struct RunJournal {
         /// The step that put this one into the heap.
         var parent = 0
         var isTimer = false
+        /// Half of the trace's digest after it.
+        var trace: UInt64 = 0
     }
 
     struct Commit {
@@ -66,6 +68,7 @@ struct RunJournal {
                         transactions: Array(waiting.prefix(taken)), endsProcess: !writer.isUp))
             }
             parents += repeatElement(steps.count, count: Int(simulation.heap.added) - parents.count)
+            step.trace = simulation.trace.digest.low
             steps.append(step)
             if simulation.referee.checks.firstViolation != nil || !simulation.exceededCounts.isEmpty {
                 failure = simulation.settledChecks.first(where: isWanted)

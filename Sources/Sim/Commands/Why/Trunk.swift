@@ -15,7 +15,11 @@ struct Trunk {
     private var simulation: Simulation?
     private var steps = 0
 
-    init(_ run: FailingRun) { self.run = run }
+    init(_ run: FailingRun) {
+        self.run = run
+        // Where this is inherited as ignored, nobody is told how a copy has ended.
+        signal(SIGCHLD, SIG_DFL)
+    }
 
     /// False when the future has ended its process before it had answered.
     mutating func branch(_ future: Future, answer: (Future.Outcome) -> Void) -> Bool {
@@ -32,7 +36,7 @@ struct Trunk {
             return true
         }
         var status: CInt = 0
-        while waitpid(copy, &status, 0) < 0, errno == EINTR {}
+        while waitpid(copy, &status, 0) < 0 { guard errno == EINTR else { return false } }
         return status == 0
     }
 }

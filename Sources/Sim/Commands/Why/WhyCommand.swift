@@ -103,7 +103,11 @@ package struct WhyCommand {
     /// The first duty that is neglected, whether or not a check fails: `scripts/measure/why.py` counts false alarms by it.
     package func lapse() throws(ScenarioError) -> String? {
         let run = try load()
-        return Lapse.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
+        do throws(Lapse.Divergence) {
+            return try Lapse.find(in: run, RunJournal(run, check: check)).map { "step \($0.step): \($0.words)" }
+        } catch {
+            return "step \(error.step): looking has changed the run"
+        }
     }
 
     private func load() throws(ScenarioError) -> FailingRun {
@@ -165,7 +169,7 @@ package struct WhyCommand {
         var findings: [(step: Int, finding: Explanation.Finding)] = []
         findings += open.jumps.prefix(1).map { ($0.after.step, .likely(before: $0.before, after: $0.after)) }
         findings += calm.jumps.prefix(1).map { ($0.after.step, .decided(before: $0.before, after: $0.after)) }
-        if let lapse = Lapse.find(in: run, journal) { findings.append((lapse.step, .neglected(lapse.words))) }
+        if let lapse = try? Lapse.find(in: run, journal) { findings.append((lapse.step, .neglected(lapse.words))) }
         if let counterpart { findings.append(counterpart) }
         if let flaw { findings.append((flaw.step, .shows(flaw.words))) }
         if rule == nil, let flaw, let origin = journal.origin(of: flaw.step) { findings.append((origin, .setsOff)) }

@@ -10,20 +10,15 @@ struct AnswerDuties {
     }
 
     private var asked: [Question: ReadRequest] = [:]
-    private var looks = 0
-
-    /// Answers that are held against rows; each such look may read a table.
-    private static let looksMaximum = 5_000
 
     mutating func lapse(in crossings: Crossings) -> String? {
         for case (let host, .store(.read(let request), let token)) in crossings.effects where request.copy == nil {
             asked[Question(life: Life(host), token: token)] = request
         }
         for case (let host, .stored(let token, let result)) in crossings.events {
-            guard let request = asked.removeValue(forKey: Question(life: Life(host), token: token)), looks < Self.looksMaximum,
+            guard let request = asked.removeValue(forKey: Question(life: Life(host), token: token)),
                 case .read(_, let empties, _) = result, request.audit != nil || !empties.isEmpty
             else { continue }
-            looks += 1
             let words = host.look { reader in
                 let rows = StoredRows(reader: reader)
                 guard let task = request.audit else { return rows.lapse(inEmpties: empties) }
@@ -77,7 +72,10 @@ private struct StoredRows {
     /// An answer that has anything may have had no room for more.
     private func lapse(in answer: AuditAnswer, to question: AuditQuestion) -> String? {
         guard answer.ranges.isEmpty, answer.rows.isEmpty, answer.doubts.isEmpty else { return nil }
-        guard question.keys.isEmpty else { return "was asked by an audit how it has rows of \(question.table), and told of none" }
+        // A row that is too large is not told, nor one whose key the table cannot have.
+        if !question.keys.isEmpty, examine(question)?.rows.isEmpty == false {
+            return "was asked by an audit how it has rows of \(question.table), and told of none"
+        }
         for range in list(question.ranges, of: question.table, question.shape)?.ranges ?? [] where !range.isCut {
             var digest = RangeDigest()
             for row in range.rows { digest.add(row) }

@@ -11,18 +11,23 @@ struct Lapse: Equatable {
     /// A sentence without its full stop.
     let words: String
 
+    /// The looks at stores have taken the run elsewhere, so that what was seen is not of the run that is explained.
+    struct Divergence: Error {
+        let step: Int
+    }
+
     /// The first up to the end of the journal; nil in a sound cluster.
-    static func find(in run: FailingRun, _ journal: RunJournal) -> Lapse? {
+    static func find(in run: FailingRun, _ journal: RunJournal) throws(Divergence) -> Lapse? {
         let simulation = run.begin()
         let crossings = Crossings()
         simulation.crossings = crossings
         var (peers, answers, chores, lives) = (PeerDuties(), AnswerDuties(), ChoreDuties(), LifeDuties())
         for step in 1..<(journal.last + 1) {
-            // A look that has taken the run elsewhere ends the search: what follows is not the run that failed.
-            guard let happening = simulation.nextHappening(), simulation.now == journal.steps[step].at else { break }
+            guard let happening = simulation.nextHappening() else { throw Divergence(step: step) }
             (crossings.events, crossings.effects) = ([], [])
             chores.expect(happening, in: simulation)
             simulation.process(happening)
+            guard simulation.trace.digest.low == journal.steps[step].trace else { throw Divergence(step: step) }
             let words = peers.lapse(in: crossings) ?? answers.lapse(in: crossings) ?? chores.lapse(in: simulation)
             if let words { return Lapse(step: step, words: words) }
             if let lapse = lives.lapse(after: happening, at: step, in: simulation) { return lapse }
@@ -40,7 +45,7 @@ struct Life: Hashable {
 }
 
 extension Host {
-    /// Asks on a connection of its own, which leaves nothing behind. Nil where there is no store that can be asked.
+    /// Asks on a connection of its own. Nil where there is no store that can be asked.
     func look<Seen>(_ body: (StoreReader) -> Seen?) -> Seen? {
         guard !hasFailingDisk, let reader = try? process?.store?.makeReader() else { return nil }
         defer { reader.close() }

@@ -8,14 +8,14 @@ struct LifeDuties {
     private struct Seen {
         let life: Life
         let identity: ActorID
-        /// With which it began.
+        /// With which it began, as far as its store counted that: one that it took for its region is not written down at once.
         let generation: UInt64
         /// The last version of its own.
         var head: UInt64 = 0
         /// The step that ended it.
         var end: Int?
-        /// It has given up its identity, and this is the last version from before the copy.
-        var floor: UInt64?
+        /// It has given up its identity: the last version from before the copy, and who it is to become.
+        var parted: (floor: UInt64, heir: ActorID)?
         /// The copies that it has begun to part from, by when they were started.
         var copies: [UInt64] = []
     }
@@ -27,7 +27,7 @@ struct LifeDuties {
         if case .parts(let node, let life, let parting) = happening, parting.step == .giveUpIdentity, seen[node]?.life.number == life {
             let host = simulation.hosts[node]
             if host.identity != seen[node]?.identity {
-                seen[node]?.floor = parting.floor
+                seen[node]?.parted = (parting.floor, host.identity)
             } else if host.isUp, !host.isHindered, !simulation.awaitsParting(of: host, from: parting.copy) {
                 return Lapse(step: step, words: "node:\(node) had to leave its identity to a copy of itself, and kept it")
             }
@@ -47,11 +47,13 @@ struct LifeDuties {
         }
         guard let ledger = host.ledger, let generation = host.process?.node.configuration.generation else { return nil }
         let last = seen[host.index]
-        if last?.life != Life(host) { seen[host.index] = Seen(life: Life(host), identity: host.identity, generation: generation) }
+        if last?.life != Life(host) {
+            seen[host.index] = Seen(life: Life(host), identity: host.identity, generation: min(generation, host.generation ?? .max))
+        }
         seen[host.index]?.head = ledger.head(of: host.identity)
         guard let last, let end = last.end else { return nil }
-        // Another fault may have changed the disk of a copy meanwhile; then it is not who it was to become.
-        if let floor = last.floor, host.identity != last.identity, !host.hasFailingDisk, ledger.head(of: last.identity) > floor {
+        // Where another fault has replaced the disk meanwhile, it is not who it was to become.
+        if let (floor, heir) = last.parted, host.identity == heir, !host.hasFailingDisk, ledger.head(of: last.identity) > floor {
             return Lapse(step: end, words: "node:\(host.index) gave up its identity, and left what it had written since the copy under it")
         }
         guard !host.hasLostData, host.identity == last.identity else { return nil }

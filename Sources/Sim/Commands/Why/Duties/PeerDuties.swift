@@ -21,7 +21,8 @@ struct PeerDuties {
     private func lapse(of host: Host, given event: Event, effects: [Effect]) -> String? {
         if host.process?.node.nextSession ?? 0 > opened[Life(host)] ?? 0 { return "waits in a sync session that it has opened with nobody" }
         let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
-        if let lacking = sent.flatMap(\.confirmed).first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {
+        let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
+        if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {
             return "confirmed version \(lacking.version) of \(lacking.actor), which its store does not have"
         }
         guard let heard = event.receivedBytes.map(Overheard.init), !effects.contains(where: \.isChaos),

@@ -61,14 +61,15 @@ def calibrate(patina, root, runs, options, unusable):
 
 def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: list[str]) -> int:
     """Prints how far the tail of each live run is from the simulator's, with the scenario as it is written. 0: close in nine of ten."""
-    numbers = range(1, parsed.tails + 1)
+    numbers = range(parsed.first, parsed.first + parsed.tails)
 
-    def result(engine: str, number: int) -> tuple[pathlib.Path, int]:
-        folder = root / f"tails-{engine}" / str(number)
+    def result(engine: str, number: int, is_nudged: bool = False) -> tuple[pathlib.Path, int]:
+        folder = root / f"tails-{'nudged' if is_nudged else engine}" / str(number)
+        more = ["--set", "node.transport.time=100us"] if is_nudged else []
         folder.parent.mkdir(parents=True, exist_ok=True)
         seed = parsed.seed if engine == "live" and parsed.seed else number
         # In one session, a relay would share its turns at the processors with the relay, and the judge, of the run beside it.
-        done = run(["setsid", "--wait", patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options],
+        done = run(["setsid", "--wait", patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options, *more],
                    timeout=600, expect=None)
         if not (folder / "metrics.json").exists():
             sys.exit(f"{engine}, seed {seed}, left no result: exit {done.returncode}: {done.stderr.strip()[-1500:]}")
@@ -86,25 +87,29 @@ def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: 
         return f"{row['b_ms']:.1f} / {row['a_ms']:.1f} = {ratio}"
 
     with concurrent.futures.ThreadPoolExecutor(parsed.beside) as pool:
-        list(pool.map(lambda seed: result("sim", seed), sorted({*numbers, parsed.seed or 1})))
+        list(pool.map(lambda seed: result("sim", seed), sorted({*numbers, parsed.seed or parsed.first})))
+        list(pool.map(lambda seed: result("sim", seed, is_nudged=True), [parsed.seed] if parsed.seed else numbers))
         results = list(pool.map(lambda number: result("live", number), numbers))
     simulated = root / "tails-sim"
-    rows, close, notes = [], [0, 0, 0], []
+    rows, close, notes = [], [0, 0, 0, 0], []
     for number, (folder, code) in zip(numbers, results):
         report = json.loads((folder / "report.json").read_text())
         twin, metrics = simulated / str(report["seed"]), report["metrics"]
-        found = [tail(twin, folder, "undisturbed"), tail(twin, folder, "settled"), tail(simulated, folder, "settled")]
+        found = [tail(twin, folder, "undisturbed"), tail(twin, folder, "settled"), tail(simulated, folder, "settled"),
+                 tail(twin, root / "tails-nudged" / twin.name, "undisturbed")]
         close = [count + (code == 0 and row is not None and row["close"]) for count, row in zip(close, found)]
         rows.append([report["seed"], code, f"{metrics.get('live.machine_busy_percent', 0):.0f}%",
                      f"{metrics['live.delay_error.p99_ms']:.2f}", *map(cell, found)])
         notes += [f"- Run {number}: {each}." for each in report["shortcomings"]]
     rows.append(["exit 0, and 0.8 to 1.25", sum(code == 0 for _, code in results), "", "", *(f"{count} of {len(numbers)}" for count in close)])
     rows.append(["all runs pooled", "", "", "", cell(tail(simulated, root / "tails-live", "undisturbed")), "",
-                 cell(tail(simulated, root / "tails-live", "settled"))])
+                 cell(tail(simulated, root / "tails-live", "settled")), ""])
     print_fragment(
         "Tails", f"`{parsed.scenario}` as it is written, {parsed.beside} live runs at a time, on {machine()}. The 99th percentile of propagation in "
-        "milliseconds, live without the relay's error / simulated; bold is outside of 0.8 to 1.25.",
-        ["seed", "exit code", "busy", "delay error, p99", "undisturbed, same seed", "settled, same seed", "settled, all simulated seeds"], rows)
+        "milliseconds, live without the relay's error / simulated; bold is outside of 0.8 to 1.25. The last column has no agents: the simulator "
+        "with 100 µs more for each message / as it is.",
+        ["seed", "exit code", "busy", "delay error, p99", "undisturbed, same seed", "settled, same seed", "settled, all simulated seeds",
+         "undisturbed, the simulator and itself"], rows)
     print("\n".join(notes))
     return 0 if close[2] * 10 >= len(numbers) * 9 else 1
 
@@ -114,7 +119,7 @@ def main():
         __doc__, calibrations=(2, "runs of the calibration; 0: the scenario's own times are used"), scenario=("scenarios/smoke/partition-heal.toml", "the scenario"), seeds=(2, "seeds; each runs twice on agents"),
         nodes=(0, "agents, when not as many as the scenario says"), out=("", "keep the results of all runs in this folder"),
         tails=(0, "compare the tails of so many live runs, and nothing else"), beside=(2, "with --tails: live runs at a time"),
-        seed=(0, "with --tails: the seed of all live runs; 0: each has another"))
+        seed=(0, "with --tails: the seed of all live runs; 0: each has another"), first=(1, "with --tails: the first of those others"))
     patina = str(pathlib.Path(parsed.patina).resolve())
     options = ["--set", f"topology.nodes={parsed.nodes}"] if parsed.nodes else []
     with tempfile.TemporaryDirectory() as temporary:

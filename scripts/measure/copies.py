@@ -13,7 +13,7 @@ import tempfile
 import time
 from multiprocessing.connection import Connection
 
-from common import Agent, Workspace, arguments, machine, milliseconds, percentile, print_fragment
+from common import Agent, Workspace, arguments, machine, percentile, print_fragment
 from harness import Client, wait_until
 
 SCHEMA = """
@@ -50,10 +50,14 @@ class Writer:
             time.sleep(pause)
         results.send(times)
 
-    def end(self, share: int = 99) -> float:
-        """That percentile, in seconds."""
+    def end(self) -> list[float]:
+        """Seconds of each write."""
         self.ended.set()
-        return percentile(self.results.recv(), share)
+        return self.results.recv()
+
+
+def spread(times: list[float]) -> str:
+    return " / ".join(f"{percentile(times, share) * 1000:.1f}" for share in (50, 90, 99))
 
 
 def disk_speed(size: int) -> float:
@@ -124,13 +128,13 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
         client, own = taker.client(120), Writer(taker, pause=0.1)
         wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=max(0.02, rows / 1e8))
         took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
-        waited = own.end(100)
+        waited = max(own.end())
         wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)
         by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
         share = f"{size / took / limit:.0%} of {limit / 1e6:.0f} MB/s"
         return [
             f"{by}, {way}" if way in ("apart", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", share,
-            f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", milliseconds(giving), milliseconds(alone)]
+            f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", spread(giving), spread(alone)]
     finally:
         workspace.close()
         os.sched_setaffinity(0, everywhere)
@@ -154,7 +158,8 @@ def main() -> None:
         f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows. Both share "
         "disk and processors; *apart*, each has half of the processors, the giver with its client. The disk's speed is that of one "
         "file of the same size, written in a row and synced.",
-        ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's write p99", "without a new node"],
+        ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's writes, p50 / p90 / p99 ms",
+         "without a new node"],
         [join(parsed.patina, parsed.rows, way, parsed.quiet, limit) for way in ways])
 
 

@@ -76,6 +76,9 @@ struct StepWords {
         let strike = journal.strikes[occurrence]
         let fault = simulation.scenario.faults[strike.fault]
         var whom = strike.whole.nodes.map { " of \(Self.nodes($0))" } ?? ""
+        if let disk = strike.action as? DiskAction, case .clone(let source) = disk.fault {
+            whom = " of node:\(source) onto \(Self.nodes(disk.nodes))"
+        }
         if let partition = (strike.action as? PartitionAction)?.partition {
             for node in simulation.hosts.indices {
                 let others = simulation.hosts.indices.filter { $0 != node && partition.cuts(from: node, to: $0) }
@@ -151,7 +154,9 @@ struct StepWords {
 
     // MARK: Small words
 
-    private func name(_ identity: ActorID) -> String { simulation.hostOf[identity].map { "node:\($0)" } ?? "\(identity)" }
+    private func name(_ identity: ActorID) -> String {
+        simulation.hostOf[identity].map { "node:\($0)" + (simulation.isShared(identity) ? " or its clone" : "") } ?? "\(identity)"
+    }
 
     private static func words(_ timer: Timer) -> String {
         String(EventWords.of(.deadlinePassed(timer)).dropFirst("deadline ".count).prefix { $0 != "(" && $0 != " " })

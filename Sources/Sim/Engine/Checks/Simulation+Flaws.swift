@@ -20,7 +20,7 @@ extension Simulation {
                 return nil
             }
             let (valid, detail) = MetricBound.judge(value, atMost: atMost, atLeast: nil)
-            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "at \(clock.now) \(detail)")
+            return valid ? nil : SimulationReport.CheckResult(name: check.name, valid: false, detail: "\(detail) by \(clock.now) already")
         }
     }
 

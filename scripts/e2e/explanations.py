@@ -70,12 +70,14 @@ DUTIES = (
     ("twin-stays", "twins", "and kept it"),
     ("twin-forgets", "twins", "left what it had written"),
 )
+# Where the mutant does nothing with seed 1.
+SEEDS = {"twin-forgets": "8"}
 
 
 def test_duties(workspace: Workspace) -> None:
     """Each duty is seen to be neglected by its mutant, and none in the same scenarios without one, or in a swarm."""
     for mutant, scenario, words in DUTIES:
-        said = why(workspace, f"scenarios/negative/{scenario}.toml", "--seed", "1", "--mutant", mutant, "--lapse").stdout
+        said = why(workspace, f"scenarios/negative/{scenario}.toml", "--seed", SEEDS.get(mutant, "1"), "--mutant", mutant, "--lapse").stdout
         check(words in said, f"{mutant}: {said}")
     sound = [[f"scenarios/negative/{scenario}.toml"] for scenario in sorted({scenario for _, scenario, _ in DUTIES})]
     # There nodes pass on the confirmations of others, also of versions that they lack themselves.

@@ -3,7 +3,9 @@
 Everything here uses Python's standard library only, talks to loopback only, and kills what it started.
 """
 
+import collections
 import contextlib
+import errno
 import hashlib
 import http.client
 import json
@@ -48,25 +50,32 @@ def check_equal(found, expected, what):
     check(found == expected, f"{what}: expected {expected!r}, found {found!r}")
 
 
+# Below those that Linux gives to a connection, or to whoever asks for any: a port may lie unused for a while after it was found.
+PORTS = range(20_000, 32_768)
+# A socket for each of the last ports that this process has found, by whose name all tests that run know it for taken.
+CLAIMS = collections.deque()
+CLAIMS_MAXIMUM = 128
+
+
 def free_ports(count):
-    """Ports that nobody uses now, for TCP and UDP alike. All are held until all are found, so that they differ."""
-    held, ports = [], []
-    try:
-        while len(ports) < count:
-            stream = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-            held.append(stream)
-            stream.bind(("127.0.0.1", 0))
-            port = stream.getsockname()[1]
-            datagram = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            held.append(datagram)
-            try:
-                datagram.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            ports.append(port)
-    finally:
-        for each in held:
-            each.close()
+    """Ports that nobody uses now, for TCP and UDP alike, and that no test was given lately."""
+    ports = []
+    while len(ports) < count:
+        port, claim = random.SystemRandom().choice(PORTS), socket.socket(socket.AF_UNIX)
+        try:
+            claim.bind(f"\0patina-e2e-port-{port}")
+            for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+                with socket.socket(socket.AF_INET, kind) as trial:
+                    trial.bind(("127.0.0.1", port))
+        except OSError as error:
+            claim.close()
+            if error.errno != errno.EADDRINUSE:
+                raise
+            continue
+        ports.append(port)
+        CLAIMS.append(claim)
+        if len(CLAIMS) > CLAIMS_MAXIMUM:
+            CLAIMS.popleft().close()
     return ports
 
 

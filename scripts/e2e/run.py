@@ -80,21 +80,11 @@ import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
 MODULES = [
-    overview, pages,
-    overview,
-    newcomer, one_client,
-    command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown, convergence, subscriptions, templates,
-    consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals, health, development, recording, released,
-    live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses, resolvers, registrars, checks, proxies,
-    metrics,
-    guided_swarms,
-    tokens,
-    rights,
-    pauses, compressing, administration, recorded_admin, migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins,
-    copies,
-    library_forms,
-    explanations,
-    copies, troubles,
+    overview, pages, newcomer, one_client, command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown,
+    convergence, subscriptions, templates, consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals,
+    health, development, recording, released, live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses,
+    resolvers, registrars, checks, proxies, metrics, guided_swarms, tokens, rights, pauses, compressing, administration, recorded_admin,
+    migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins, copies, library_forms, explanations, troubles,
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}
@@ -132,7 +122,8 @@ def run_one(name, function, arguments):
     except Failure as failure:
         return str(failure)
     except Exception:  # a test must not stop the others, whatever it runs into
-        return traceback.format_exc()
+        ended = [agent for agent in workspace.agents if agent.process and agent.process.poll() is not None]
+        return traceback.format_exc() + "".join(f"exit code {agent.process.returncode} {agent.log_end(600)}" for agent in ended)
     finally:
         signal.alarm(0)
         signal.signal(signal.SIGALRM, previous)

@@ -38,12 +38,13 @@ struct NodeSight {
             + "what is written here stays here until one does"
     }
 
-    /// What this node does not take for want of a table or column; nil when nothing waits.
+    /// What this node does not take yet, mostly for want of a table or column; nil when nothing waits.
     var unfitting: String? {
         guard waitingVersions > 0 else { return nil }
-        let reason = waitingReason.map { " (\($0))" } ?? ""
         let subject = waitingVersions == 1 ? "1 transaction of another node waits" : "\(waitingVersions) transactions of other nodes wait"
-        return "\(subject) for a table or column that this node does not have\(reason): "
+        // What has waited for a pause has no reason, nor has anything right after a start: the schema may be as it should.
+        guard let waitingReason else { return "\(subject) to be merged: if that lasts, `patina db waiting` says what for" }
+        return "\(subject) for a table or column that this node does not have (\(waitingReason)): "
             + "give it the schema files of the others, and run `patina reload`"
     }
 

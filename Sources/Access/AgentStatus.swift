@@ -34,6 +34,8 @@ public struct AgentStatus: Hashable, Sendable {
     public var counters = NodeCounters()
     public var transport = QUICCounters()
     package var compression = CompressionCounters()
+    /// Nil unless the node takes one.
+    package var copy: IncomingCopy?
 
     /// `lag99`; 0 without one.
     public var lagSeconds: Double { lag99.map { Double($0.nanoseconds) / 1e9 } ?? 0 }

@@ -45,6 +45,21 @@ import Testing
         #expect(StatusText(view, width: 80, showsAll: false).lines.first == "All is well: 2 hosts.")
     }
 
+    @Test("overview: a copy that this host takes is told with its giver, and how much has come")
+    func copy() {
+        let hosts = [Self.host(1), Self.host(2)]
+        var status = AgentStatus(actor: Self.actor(1))
+        func told() -> [String] {
+            let view = ClusterOverview(time: Self.now, status: status, reports: hosts).json
+            return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("copy") }
+        }
+        #expect(told() == [])
+        status.copy = IncomingCopy(giver: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
+        #expect(told() == ["This host takes a copy of the database from host-2: 300 MiB so far, of a database of 4.0 GiB."])
+        status.copy?.isInstalling = true
+        #expect(told() == ["This host installs a copy of the database from host-2 (300 MiB). Its own transactions wait for that."])
+    }
+
     @Test("overview: a replaced host stays gone when its successor leaves; one that fails where another has left is down")
     func succession() {
         for (goodbye, health) in [(Self.now, "gone"), (Self.now - 900_000, "critical")] {

@@ -15,7 +15,7 @@ class Host(Agent):
 
     def __init__(self, workspace: Workspace, name: str, bootstrap: list[Agent], threshold: int) -> None:
         super().__init__(workspace, name, bootstrap)
-        self.consul_port = next(port for port in free_ports(3) if port not in (self.gossip_port, self.api_port))
+        self.consul_port = free_ports(1)[0]
         self.write_configuration(bootstrap, None, f'copy_above_mb = {threshold}\n[api.consul]\naddr = "127.0.0.1:{self.consul_port}"')
 
     def start(self, wait: bool = True) -> "Host":
@@ -51,6 +51,7 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
 
     giver.start()
     wait_until(lambda: INSTALLED in taker.log_text(), 60, "a copy is installed")
+    check("installing the copy" in taker.log_text(), f"no word of why its transactions wait\n{taker.log_end()}")
     check_equal(json.loads(events.readline())["change"][::2], ["insert", [2]], "what the followed query is told")
     following.close()
     wait_until(lambda: taker.instances("web") == 6, 20, "the catalogue has the services")

@@ -41,7 +41,8 @@ struct ClusterOverview: Sendable {
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
             ("problems", .array(troubles.map(JSONValue.trouble))), ("database", reading.map(database) ?? .null), ("unapplied", waiting),
-            ("audit", audit), ("certificates", .array(certificates.map(Self.describe))))
+            ("audit", audit), ("certificates", .array(certificates.map(Self.describe))),
+            ("copy", status.copy.map(Self.describe) ?? .null))
     }
 
     private func database(_ reading: NodeReading) -> JSONValue {
@@ -87,6 +88,12 @@ struct ClusterOverview: Sendable {
 
     private static func describe(_ certificate: Certificate) -> JSONValue {
         .members(("key", .string(certificate.key)), ("path", .string(certificate.path)), ("ends", .integer(certificate.end &* 1_000)))
+    }
+
+    private static func describe(_ copy: IncomingCopy) -> JSONValue {
+        .members(
+            ("from", .string(copy.giver.description)), ("bytes", .unsigned(copy.bytes)), ("database_bytes", .unsigned(copy.databaseBytes)),
+            ("installing", .boolean(copy.isInstalling)))
     }
 
     private static func short(_ text: String) -> JSONValue {

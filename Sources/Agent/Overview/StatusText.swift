@@ -32,7 +32,7 @@ package struct StatusText {
         let attention = (overview["attention"]?.array ?? []).map { lines(of: $0, byID) }
         let table =
             showsAll || hosts.count <= Limits.hosts ? HostTable(documents, now: now, width: width).lines(isComplete: showsAll) : regions
-        return Array(([verdict] + attention + [table, footer]).filter { !$0.isEmpty }.joined(separator: [""]))
+        return Array(([verdict, copying] + attention + [table, footer]).filter { !$0.isEmpty }.joined(separator: [""]))
     }
 
     private var verdict: [String] {
@@ -42,6 +42,17 @@ package struct StatusText {
         let words = troubled == 0 ? "All is well: \(all)." : "\(troubled) of \(all) need\(troubled == 1 ? "s" : "") attention."
         let name = hosts.first(where: \.isSelf)?.text("name") ?? ""
         return wrap(words) + wrap("Seen from \(name.isEmpty ? "this host" : name) at \(utcText(unixMilliseconds: now)).")
+    }
+
+    private var copying: [String] {
+        guard let copy = overview["copy"], let address = copy["from"]?.string else { return [] }
+        let name = hosts.first { $0.isPresent && $0.text("address") == address }?.text("name") ?? ""
+        let giver = name.isEmpty ? address : name
+        let (come, whole) = (Amount.size(bytes: copy["bytes"]?.number ?? 0), Amount.size(bytes: copy["database_bytes"]?.number ?? 0))
+        return wrap(
+            copy["installing"] == .boolean(true)
+                ? "This host installs a copy of the database from \(giver) (\(come)). Its own transactions wait for that."
+                : "This host takes a copy of the database from \(giver): \(come) so far, of a database of \(whole).")
     }
 
     private func lines(of attention: JSONValue, _ byID: [String: ShownHost]) -> [String] {

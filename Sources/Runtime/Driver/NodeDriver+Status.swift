@@ -58,6 +58,7 @@ extension NodeDriver {
         var status = running?.status
         status?.lag99 = watch.lag99(now: .now)
         status?.counters = watch.counters
+        status?.copy = watch.copies.progress
         if let compression { status?.compression = compression.counters }
         status?.hasCaughtUp = isReady && watch.company == .caughtUp
         return status

@@ -348,6 +348,7 @@ final class NodeDriver: @unchecked Sendable {
         case .read(let request):
             let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, for: node, isWrite: false) }
             }
+            if let task = request.copy { watch?.hear(task, now: .now) }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
             if let task = request.copy {
                 if case .read = task { loop.courtesy.keep(for: CopyThread.courteousTime) }

@@ -38,6 +38,7 @@ struct NodeWatch {
     private var families = ForeignFamilies()
     private var certificates = OwnCertificates()
     private(set) var auditLog = AuditLog()
+    private(set) var copies = CopyWatch()
     private var strangers = StrangerLog()
     private var hadTwin = false
 
@@ -111,10 +112,12 @@ struct NodeWatch {
             logger.error(
                 "another process has this node's identity: its machine or database was copied",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new identity"])
-        case .copy(let news): CopyLog.tell(news, logger)
+        case .copy(let news): copies.hear(news, now: now, logger)
         case .absenceChanged: break
         }
     }
+
+    mutating func hear(_ task: CopyTask, now: Instant) { copies.hear(task, now: now, logger) }
 
     /// Versions of others were merged, each so long after its commit.
     mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {

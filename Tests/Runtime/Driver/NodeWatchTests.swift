@@ -33,6 +33,38 @@ import Testing
         #expect(lines.all.withLock { $0 } == ["no other member was found: going on with what is here", "caught up with the cluster"])
     }
 
+    @Test("watch: a copy is followed from its first byte until it is installed, and the log has a line now and then")
+    func copy() {
+        var watch = watch()
+        let giver = Address(ipv4: 0x7F00_0001, port: 2)
+        watch.hear(.copy(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
+        for second in 1...25 {
+            watch.hear(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
+        }
+        #expect(watch.copies.progress?.bytes == 50 && watch.copies.progress?.isInstalling == false)
+        #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("on its way") } == 2)
+        watch.hear(CopyTask.install, now: .zero + .seconds(25))
+        #expect(watch.copies.progress?.isInstalling == true)
+        watch.hear(.copy(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
+        #expect(watch.copies.progress == nil)
+    }
+
+    @Test(
+        "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
+    func copyEnds(isDropped: Bool) {
+        var watch = watch()
+        watch.hear(.copy(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
+        #expect(watch.copies.progress?.bytes == 300)
+        if isDropped { watch.hear(CopyTask.dropTaken, now: .zero) } else { watch.hear(.copy(.abandoned(reason: "damaged")), now: .zero) }
+        #expect(watch.copies.progress == nil)
+    }
+
+    @Test("watch: other schema files are advised only where a table or column is known to be missing")
+    func advice() {
+        #expect(NodeSight(waitingVersions: 2).unfitting?.contains("patina reload") == false)
+        #expect(NodeSight(waitingVersions: 2, waitingReason: "unknown table t").unfitting?.contains("patina reload") == true)
+    }
+
     @Test("watch: one thing that waits is not many")
     func singular() {
         let (one, two) = (NodeSight(waitingVersions: 1, heldValues: 1), NodeSight(waitingVersions: 2, heldValues: 2))

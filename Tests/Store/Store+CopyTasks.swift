@@ -8,7 +8,8 @@ extension Store {
     func ask(_ task: CopyTask) -> CopyResult? { perform(.read(ReadRequest(copy: task))).copy }
 
     func makeCopy() throws -> [UInt8] {
-        guard case .made(let count, true)? = ask(.make(isFirst: true)), case .piece(let bytes)? = ask(.read(offset: 0, count: Int(count)))
+        guard case .made(let count, true, _)? = ask(.make(isFirst: true)),
+            case .piece(let bytes)? = ask(.read(offset: 0, count: Int(count)))
         else { throw StoreError.noCopy("\(String(describing: ask(.make(isFirst: true))))") }
         return bytes
     }

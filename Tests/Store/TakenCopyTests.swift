@@ -241,20 +241,20 @@ import Testing
     @Test("copy: one with wrong records under right fingerprints is refused, or leaves a store that serves and writes on")
     func wrongRecords() throws {
         let harness = StoreHarness("copy-wrong")
-        let whole = try CopySpool(beside: .memory(name: ""))
-        try whole.append(try giver(harness, rows: 3).makeCopy())
+        let whole = CopySpool(beside: .memory(name: ""))
+        try whole.bytes.append(try giver(harness, rows: 3).makeCopy())
         var (place, blocks) = (CopySpool.Place(), [[UInt8]]())
         while blocks.last != [CopySpool.Kind.end.rawValue] { blocks.append(try whole.block(at: &place).bytes) }
         var (random, refused) = (Random(seed: 1), 0)
         for round in 0..<150 {
-            let (spool, chosen) = (try CopySpool(beside: .memory(name: "")), random.below(blocks.count))
+            let (spool, chosen) = (CopySpool(beside: .memory(name: "")), random.below(blocks.count))
             for (index, var block) in blocks.enumerated() {
                 if index == chosen { block[random.below(block.count)] = UInt8(random.below(round % 2 == 0 ? 8 : 256)) }
                 try spool.append(block: block)
             }
             let taker = try harness.store(3, schema: Self.schema)
             defer { taker.close() }
-            if taker.refusal(of: try spool.read(at: 0, count: Int(spool.count))) != nil {
+            if taker.refusal(of: try spool.bytes.read(at: 0, count: Int(spool.bytes.count))) != nil {
                 refused += 1
                 #expect(taker.ledger.actors == [])
             }
@@ -264,6 +264,20 @@ import Testing
             #expect(taker.failure == nil)
         }
         #expect((50..<150).contains(refused))
+    }
+
+    @Test("copy: making is urgent once its snapshot has let the log grow to four times its threshold")
+    func urgent() throws {
+        let folder = try DatabaseFolder()
+        let giver = try folder.makeStore()
+        try giver.run("\(Self.numbers(900)) INSERT INTO t SELECT i, zeroblob(999) FROM s")
+        var options = giver.options
+        options.logBytes = 1 << 20
+        let source = CopySource(giver.location, options)
+        guard case .made(_, false, let before) = source.perform(.make(isFirst: true)) else { throw StoreError.closed }
+        try giver.run("UPDATE t SET v = zeroblob(5000)")
+        guard case .made(_, false, let after) = source.perform(.make(isFirst: false)) else { throw StoreError.closed }
+        #expect(!before && after)
     }
 
     @Test("copy: made in steps beside a writer it is of one moment; readers see it whole or not, and no file is left")
@@ -280,7 +294,7 @@ import Testing
         var (offset, steps, isWhole): (UInt64, Int, Bool) = (0, 0, false)
         var pauses = 0
         while !isWhole {
-            guard case .made(let count, let isLast) = source.perform(.make(isFirst: steps == 0), between: { pauses += 1 }),
+            guard case .made(let count, let isLast, false) = source.perform(.make(isFirst: steps == 0), between: { pauses += 1 }),
                 case .piece(let bytes) = source.perform(.read(offset: offset, count: Int(count - offset)))
             else { throw StoreError.closed }
             #expect(taker.ask(.write(offset: offset, bytes)) == .done)

@@ -7,6 +7,7 @@ All files are below $TMPDIR, which needs four times the size of the database. Fo
 import multiprocessing
 import multiprocessing.synchronize
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -102,9 +103,10 @@ def halves() -> tuple[set[int], set[int]]:
     return set(processors[:len(processors) // 2]), set(processors[len(processors) // 2:])
 
 
-def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[str]:
+def join(patina: str, rows: int, way: str, quiet: float, limit: float, elsewhere: str) -> list[str]:
     """One line of the table. The limit is the speed of the link or of the disk, in bytes a second."""
     workspace = Workspace(patina)
+    folder = tempfile.TemporaryDirectory(dir=elsewhere or workspace.directory, ignore_cleanup_errors=True)
     everywhere = os.sched_getaffinity(0)
     # What is started inherits them.
     of_giver, of_taker = halves() if way == "apart" else (everywhere, everywhere)
@@ -119,6 +121,8 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
         alone = writer.end()
 
         taker = Agent(workspace, "taker", [giver], schema=schema, lines=lines)
+        taker.database = pathlib.Path(folder.name) / "patina.db"
+        taker.write_configuration([giver], None, lines)
         samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
         found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
         writer, began = Writer(giver), time.monotonic()
@@ -137,6 +141,7 @@ def join(patina: str, rows: int, way: str, quiet: float, limit: float) -> list[s
             f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", spread(giving), spread(alone)]
     finally:
         workspace.close()
+        folder.cleanup()
         os.sched_setaffinity(0, everywhere)
 
 
@@ -144,6 +149,7 @@ def main() -> None:
     parsed = arguments(
         __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(20.0, "seconds for which the giver writes alone"),
         link=(0, "Mbit/s between the agents, with `unshare` and `tc`; 0: as fast as loopback is"),
+        elsewhere=("", "a folder for the new node's database, on another disk or in memory"),
         ways=(",".join(WAYS), "the lines of the table"))
     ways = parsed.ways.split(",")
     if not set(ways) <= set(WAYS):
@@ -156,11 +162,12 @@ def main() -> None:
         "A new node",
         f"Two agents on loopback ({machine()}). One has {parsed.rows:,} rows, written {BATCH:,} at a time, and writes a single row every "
         f"{PAUSE * 1000:.0f} ms. The other starts empty; its time runs from the start of its process until it shows all rows. Both share "
-        "disk and processors; *apart*, each has half of the processors, the giver with its client. The disk's speed is that of one "
+        f"{'' if parsed.elsewhere else 'disk and '}processors; *apart*, each has half of the processors, "
+        "the giver with its client. The disk's speed is that of one "
         "file of the same size, written in a row and synced.",
         ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's writes, p50 / p90 / p99 ms",
          "without a new node"],
-        [join(parsed.patina, parsed.rows, way, parsed.quiet, limit) for way in ways])
+        [join(parsed.patina, parsed.rows, way, parsed.quiet, limit, parsed.elsewhere) for way in ways])
 
 
 if __name__ == "__main__":

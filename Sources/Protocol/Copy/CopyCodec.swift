@@ -26,10 +26,9 @@ extension ByteWriter {
         case .make(let isFirst):
             write(CopyTaskTag.make.rawValue)
             write(UInt8(isFirst ? 1 : 0))
-        case .read(let offset, let count):
+        case .read(let offset, let count, let kept):
             write(CopyTaskTag.read.rawValue)
-            writeVarint(offset)
-            writeVarint(UInt64(count))
+            for number in [offset, UInt64(count), kept] { writeVarint(number) }
         case .dropMade: write(CopyTaskTag.dropMade.rawValue)
         }
     }
@@ -40,10 +39,10 @@ extension ByteWriter {
         case .facts(let facts):
             write(CopyResultTag.facts.rawValue)
             for number in [facts.shape, facts.room, facts.databaseBytes, facts.wantedCells, facts.allCells] { writeVarint(number) }
-        case .made(let count, let isWhole):
+        case .made(let count, let isWhole, let isUrgent):
             write(CopyResultTag.made.rawValue)
             writeVarint(count)
-            write(UInt8(isWhole ? 1 : 0))
+            for flag in [isWhole, isUrgent] { write(UInt8(flag ? 1 : 0)) }
         case .piece(let piece):
             write(CopyResultTag.piece.rawValue)
             writeBytes(piece)
@@ -67,7 +66,9 @@ extension ByteReader {
         case .dropTaken: return .dropTaken
         case .estimate: return .estimate(try readWants(limit: .max))
         case .make: return .make(isFirst: try readByte() != 0)
-        case .read: return .read(offset: try readVarint(), count: try readCount(limit: Int(Int32.max), of: "bytes of a piece"))
+        case .read:
+            let (offset, count) = (try readVarint(), try readCount(limit: Int(Int32.max), of: "bytes of a piece"))
+            return .read(offset: offset, count: count, keepingFrom: try readVarint())
         case .dropMade: return .dropMade
         }
     }
@@ -80,7 +81,7 @@ extension ByteReader {
             var facts = CopyFacts(shape: try readVarint(), room: try readVarint())
             (facts.databaseBytes, facts.wantedCells, facts.allCells) = (try readVarint(), try readVarint(), try readVarint())
             return .facts(facts)
-        case .made: return .made(bytes: try readVarint(), isWhole: try readByte() != 0)
+        case .made: return .made(bytes: try readVarint(), isWhole: try readByte() != 0, isUrgent: try readByte() != 0)
         case .piece: return .piece(Array(try readBytes()))
         case .installed: return .installed(try readLedgerChanges())
         case .refused: return .refused(try readString())

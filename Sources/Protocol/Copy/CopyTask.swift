@@ -19,10 +19,13 @@ package enum CopyTask: Hashable, Sendable {
     case estimate([ReadRequest.Want])
     /// Giver: make some more of the copy, or the beginning of a new one. The answer is `made`.
     case make(isFirst: Bool)
-    /// Giver: bytes that were made. The answer is `piece`.
-    case read(offset: UInt64, count: Int)
+    /// Giver: bytes that were made; those before `keepingFrom` will not be read again. The answer is `piece`.
+    case read(offset: UInt64, count: Int, keepingFrom: UInt64 = 0)
     /// Giver: drop what was made. The answer is `done`.
     case dropMade
+
+    /// What is kept of a copy that is made in step with its taker: a window behind, one ahead, and some blocks of the usual size.
+    package static let bytesInStep = (2 * CopyLimits.window + 8) * CopyLimits.pieceBytes.upperBound
 
     /// Tasks of a taker are for the writer, in their order. Those of a giver only read, and come one at a time.
     package var isOfTaker: Bool {
@@ -63,8 +66,8 @@ package struct CopyFacts: Hashable, Sendable {
 package enum CopyResult: Hashable, Sendable {
     case done
     case facts(CopyFacts)
-    /// So many bytes of the copy are there by now.
-    case made(bytes: UInt64, isWhole: Bool)
+    /// So many bytes of the copy are there by now. It is urgent when the snapshot that it reads has let the write-ahead log grow long.
+    case made(bytes: UInt64, isWhole: Bool, isUrgent: Bool = false)
     case piece([UInt8])
     /// For the node's ledger.
     case installed([LedgerChange])
@@ -96,8 +99,14 @@ enum CopyLimits {
     static let wants = 16_384
     /// Nodes that a giver serves at a time; they share one copy.
     static let takers = 2
-    /// A copy is given to further nodes for so long after it was begun. No other one is made meanwhile.
+    /// A copy is given to further nodes for so long after it was begun. No other one is made while it is kept.
     static let freshness = Duration.seconds(60)
+    /// Bytes of a copy that are made whatever its taker does: so many times `SyncConfiguration.copyBytes`, and so many at most.
+    static let sharedFactor: UInt64 = 32
+    static let sharedBytes: UInt64 = 256 << 20
+    /// Making waits for a taker that has had so many bytes for each second after the first few. That bounds how long a snapshot is held.
+    static let leastPace: UInt64 = 32 << 20
+    static let headStart = Duration.seconds(10)
     /// A copy of which nothing was read for so long is dropped. Longer than a taker tries to resume.
     static let keeping = Duration.seconds(90)
     /// A transfer that has brought no piece for so long is given up.
@@ -105,6 +114,8 @@ enum CopyLimits {
     /// Until a copy is thought of again: after a no or a transfer that failed, and after one that came and could not be installed.
     static let pause = Duration.seconds(60)
     static let longPause = Duration.seconds(3_600)
+    /// In place of `pause` where a giver was busy: one that gives in step is free as soon as its taker is through.
+    static let busyPause = Duration.seconds(5)
     /// Nearer members that a taker tries before it asks the one that it is talking to.
     static let detours = 3
     /// Times the size of the giver's database that must be free: at the taker for the copy, the log and the rows.

@@ -6,9 +6,16 @@ struct CopyGiver: Sendable {
         let shape: UInt64
         let begunAt: Instant
         var usedAt: Instant
+        var pace: CopyPace
         /// Nil until the store has begun.
         var bytes: UInt64?
         var isWhole = false
+
+        func hasPiece(for transfer: CopyTransfer) -> Bool {
+            // A session that broke unnoticed falls behind the one in which its taker went on.
+            guard let bytes, !transfer.isOver, transfer.credit > 0, transfer.offset >= pace.kept else { return false }
+            return isWhole || bytes > transfer.offset + UInt64(transfer.pieceBytes)
+        }
     }
 
     var made: Made?
@@ -29,8 +36,7 @@ struct CopyTransfer: Sendable {
     var isOver = false
 }
 
-/// The giver's side of a copy (`docs/copies.md`). Pieces are sent while the rest is made, and making waits for no taker: the snapshot that
-/// it reads keeps the write-ahead log from beginning anew.
+/// The giver's side of a copy (`docs/copies.md`). Pieces are sent while the rest is made.
 extension Sync {
     private var takers: Int { served.count(where: \.isOfCopy) }
 
@@ -41,7 +47,7 @@ extension Sync {
             let isBehind = taker.phase != .idle || catchUp.isOverflown || own.contains { $0.isFarBehind && $0.isFetching }
             guard copies, !isBehind, now >= giver.notBefore else { return decline(.unable, at: index, into: &outputs) }
             // One place is left for sessions of the usual kind.
-            guard takers < max(1, min(CopyLimits.takers, limits.servedSessions - 1)) else {
+            guard takers < max(1, min(CopyLimits.takers, limits.servedSessions - 1)), place(for: ask, now: now) != nil else {
                 return decline(.busy, at: index, into: &outputs)
             }
             served[index].state = .estimating(ask)
@@ -67,22 +73,23 @@ extension Sync {
         outputs.append(.copy(task, purpose))
     }
 
-    private func nextTask() -> (CopyTask, CopyPurpose)? {
+    private mutating func nextTask() -> (CopyTask, CopyPurpose)? {
         if giver.hasStaleCopy { return (.dropMade, .dropMade) }
         var next: (id: SessionID, transfer: CopyTransfer)?
         for session in served {
             if case .estimating(let ask) = session.state { return (.estimate(ask.wants), .estimate(session.id)) }
-            guard case .giving(let transfer) = session.state, !transfer.isOver, transfer.credit > 0, let bytes = giver.made?.bytes,
-                giver.made?.isWhole == true || bytes > transfer.offset + UInt64(transfer.pieceBytes)
-            else { continue }
+            guard case .giving(let transfer) = session.state, giver.made?.hasPiece(for: transfer) == true else { continue }
             // Who waits most comes first.
             if transfer.credit > next?.transfer.credit ?? 0 { next = (session.id, transfer) }
         }
-        guard let made = giver.made else { return nil }
+        guard var made = giver.made else { return nil }
         if let (id, transfer) = next, let bytes = made.bytes {
-            return (.read(offset: transfer.offset, count: Int(min(UInt64(transfer.pieceBytes), bytes - transfer.offset))), .read(id))
+            made.pace.follow(transfer)
+            giver.made = made
+            let count = Int(min(UInt64(transfer.pieceBytes), bytes - transfer.offset))
+            return (.read(offset: transfer.offset, count: count, keepingFrom: made.pace.kept), .read(id))
         }
-        return made.isWhole ? nil : (.make(isFirst: made.bytes == nil), .make)
+        return made.isWhole || !made.pace.wantsMore(than: made.bytes ?? 0) ? nil : (.make(isFirst: made.bytes == nil), .make)
     }
 
     mutating func giverAnswered(_ result: CopyResult, _ purpose: CopyPurpose, now: Instant, into outputs: inout [Output]) {
@@ -92,9 +99,10 @@ extension Sync {
             guard let index = served.firstIndex(where: { $0.id == id }), case .estimating(let ask) = served[index].state else { break }
             served[index].heardAt = now
             if let reason = offer(ask, result, at: index, now: now, into: &outputs) { decline(reason, at: index, into: &outputs) }
-        case (.make, .made(let bytes, let isWhole)) where bytes > giver.made?.bytes ?? 0:
+        case (.make, .made(let bytes, let isWhole, let isUrgent)) where bytes > giver.made?.bytes ?? 0:
             giver.made?.bytes = bytes
             giver.made?.isWhole = isWhole
+            if isUrgent { giver.made?.pace.hurry() }
         case (.read(let id), .piece(let bytes)):
             guard let index = served.firstIndex(where: { $0.id == id }), case .giving(var transfer) = served[index].state,
                 let made = giver.made
@@ -115,6 +123,20 @@ extension Sync {
         giveOn(into: &outputs)
     }
 
+    private enum Place: Hashable {
+        case resumed, shared, new
+    }
+
+    /// Which copy a taker would be given. Nil while the one that is there is in the way.
+    private func place(for ask: CopyFrame.Ask, now: Instant) -> Place? {
+        guard let made = giver.made else { return .new }
+        if made.name == ask.copy, ask.offset >= made.pace.kept, ask.offset < made.bytes ?? 0 { return .resumed }
+        if now - made.begunAt < CopyLimits.freshness { return made.pace.kept == 0 ? .shared : nil }
+        // Somebody takes the old one, or may come back for the rest of it.
+        let isGiving = served.contains { if case .giving = $0.state { true } else { false } }
+        return isGiving || now - made.usedAt < CopyLimits.stall ? nil : .new
+    }
+
     /// Offers the copy that is there, or a new one. Returns why not.
     private mutating func offer(
         _ ask: CopyFrame.Ask, _ result: CopyResult, at index: Int, now: Instant, into outputs: inout [Output]
@@ -124,16 +146,16 @@ extension Sync {
         guard facts.isWorthCopy(least: configuration.copyBytes) else { return .notWorth }
         guard facts.databaseBytes <= ask.room / CopyLimits.takerRoom else { return .noRoom }
         var offset: UInt64 = 0
-        if let made = giver.made, made.name == ask.copy, ask.offset < made.bytes ?? 0 {
-            offset = ask.offset
-        } else if let made = giver.made, now - made.begunAt < CopyLimits.freshness {
-            guard made.shape == ask.shape else { return .busy }
-        } else {
-            // Somebody takes the old one, or may come back for the rest of it.
-            let isGiving = served.contains { if case .giving = $0.state { true } else { false } }
-            if let made = giver.made, isGiving || now - made.usedAt < CopyLimits.stall { return .busy }
+        switch place(for: ask, now: now) {
+        case nil: return .busy
+        case .resumed: offset = ask.offset
+        case .shared:
+            guard giver.made?.shape == ask.shape else { return .busy }
+            giver.made?.pace.hurry()
+        case .new:
             guard facts.databaseBytes <= facts.room / CopyLimits.giverRoom, now >= giver.notBefore else { return .unable }
-            giver.made = CopyGiver.Made(name: random.next() | 1, shape: facts.shape, begunAt: now, usedAt: now)
+            let pace = CopyPace(copyBytes: configuration.copyBytes, pieceBytes: ask.pieceBytes, now: now)
+            giver.made = CopyGiver.Made(name: random.next() | 1, shape: facts.shape, begunAt: now, usedAt: now, pace: pace)
             outputs.append(.copyNews(.making(databaseBytes: facts.databaseBytes)))
         }
         giver.made?.usedAt = now
@@ -150,10 +172,18 @@ extension Sync {
         }
     }
 
-    /// With every round: drops a copy that nobody wants any more.
-    mutating func tendGiving(now: Instant, into outputs: inout [Output]) {
-        guard let made = giver.made, !giver.isStoreBusy, now - made.usedAt >= CopyLimits.keeping else { return }
+    /// A taker has ended its session in good order. A copy that nobody else can have makes way for the next one.
+    mutating func giverFinished(_ session: ServedSession, now: Instant, into outputs: inout [Output]) {
+        guard case .giving(let transfer) = session.state, transfer.isOver, giver.made?.pace.kept ?? 0 > 0 else { return }
         dropMade(now: now, into: &outputs)
+        giveOn(into: &outputs)
+    }
+
+    /// With every round: stops waiting for a slow taker, and drops a copy that nobody wants any more.
+    mutating func tendGiving(now: Instant, into outputs: inout [Output]) {
+        guard let made = giver.made else { return }
+        giver.made?.pace.tend(now: now)
+        if !giver.isStoreBusy, now - made.usedAt >= CopyLimits.keeping { dropMade(now: now, into: &outputs) }
         giveOn(into: &outputs)
     }
 }

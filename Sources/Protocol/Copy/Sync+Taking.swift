@@ -24,6 +24,8 @@ struct CopyTaker: Sendable {
     var detour: (giver: ActorID, until: Instant)?
     /// Members that were tried since the last pause; twice `CopyLimits.detours` at most.
     var tried: [ActorID] = []
+    /// One of them was busy.
+    var metBusyGiver = false
     var notBefore = Instant.zero
     /// Counts the copies that were begun: answers of the store about earlier ones are stale.
     var attempt: UInt64 = 0
@@ -88,7 +90,7 @@ extension Sync {
             guard own[index].bytes >= configuration.copyBytes, now >= taker.notBefore else { return false }
             guard let giver = chooseGiver(beside: server, context) else {
                 // Right after a start it may not be known yet what members can do.
-                if !taker.tried.isEmpty { pauseCopies(for: CopyLimits.pause, now: now) }
+                if !taker.tried.isEmpty { pauseCopies(for: taker.metBusyGiver ? CopyLimits.busyPause : CopyLimits.pause, now: now) }
                 return false
             }
             guard giver == server else {
@@ -131,7 +133,7 @@ extension Sync {
 
     private mutating func pauseCopies(for pause: Duration, now: Instant) {
         taker.notBefore = now + pause
-        taker.tried = []
+        (taker.tried, taker.metBusyGiver) = ([], false)
     }
 
     // MARK: What the giver says
@@ -150,6 +152,7 @@ extension Sync {
             case _ where taker.tried.count >= 2 * CopyLimits.detours: pauseCopies(for: CopyLimits.pause, now: now)
             case .busy, .unable, .otherShape, nil:
                 if !taker.tried.contains(server.actor) { taker.tried.append(server.actor) }
+                if reason == .busy { taker.metBusyGiver = true }
                 taker.notBefore = now + configuration.retryAfter
             }
         case (.asking(id, let limit), .offer(let copy, let offset, let databaseBytes)):

@@ -340,8 +340,8 @@ public struct Sync: ~Copyable {
 
     private mutating func finished(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
         if let index = served.firstIndex(where: { $0.id == id }) {
-            served.remove(at: index)
             outputs.append(.finish(id))
+            giverFinished(served.remove(at: index), now: now, into: &outputs)
         } else if let index = own.firstIndex(where: { $0.id == id }) {
             let session = own.remove(at: index)
             guard session.isActive else { return }

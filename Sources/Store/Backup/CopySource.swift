@@ -1,10 +1,13 @@
 import CSQLite
+import Glibc
 import PatinaProtocol
 
 /// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
 package final class CopySource {
     private let location: StoreLocation
     private let scale: StoreScale
+    /// Bytes of a write-ahead log that is not held back any longer than must be: the agent warns of one so long.
+    private let longLog: Int64
     private var spool: CopySpool?
     /// While the copy is not whole.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
@@ -15,6 +18,7 @@ package final class CopySource {
     init(_ location: StoreLocation, _ options: StoreOptions) {
         self.location = location
         scale = options.scale
+        longLog = 4 * options.logBytes
     }
 
     deinit { endMaking() }
@@ -38,9 +42,10 @@ package final class CopySource {
                     drop()
                     throw error
                 }
-            case .read(let offset, let count):
+            case .read(let offset, let count, let kept):
                 guard let spool else { throw .noCopy("no copy was made") }
-                return .piece(try spool.read(at: offset, count: count))
+                spool.bytes.forget(before: kept)
+                return .piece(try spool.bytes.read(at: offset, count: count))
             case .dropMade:
                 drop()
                 return .done
@@ -54,14 +59,14 @@ package final class CopySource {
     private func make(isFirst: Bool, _ writer: ClockTables?, _ between: () -> Void) throws(StoreError) -> CopyResult {
         if isFirst {
             drop()
-            let spool = try CopySpool(beside: location)
+            let spool = CopySpool(beside: location, memory: CopyTask.bytesInStep)
             self.spool = spool
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
                     let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
                     while try !maker.step(between) {}
                 }
-                return .made(bytes: spool.count, isWhole: true)
+                return .made(bytes: spool.bytes.count, isWhole: true)
             }
             let (reader, clocks) = try beginReading()
             do throws(StoreError) { making = (try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes), reader) } catch {
@@ -71,13 +76,19 @@ package final class CopySource {
         }
         guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
-        return .made(bytes: spool.count, isWhole: isWhole)
+        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: isLogLong)
+    }
+
+    private var isLogLong: Bool {
+        guard case .file(let path) = location else { return false }
+        var status = stat()
+        return stat(path + "-wal", &status) == 0 && status.st_size > longLog
     }
 
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
         try clocks.checkPlainForCopy()
         let connection = clocks.connection
-        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: CopySpool.room(beside: location))
+        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // By their ids, so that no version is looked at twice, whatever is asked.

@@ -1,11 +1,7 @@
-import Glibc
 import PatinaProtocol
 
-/// The bytes of a copy that is given or taken: in a file beside the database that has no name, so that nothing is left of it however the
-/// process ends; in memory for a database that is no file of the system.
-///
-/// They are *blocks*: a length, a kind with its records, and a fingerprint of all blocks so far (`docs/copies.md`). No error of a spool is
-/// fatal: nothing is wrong with the database then.
+/// A copy that is given or taken, as *blocks*: a length, a kind with its records, and a fingerprint of all blocks so far
+/// (`docs/copies.md`).
 final class CopySpool {
     enum Kind: UInt8 {
         case head = 1
@@ -21,62 +17,11 @@ final class CopySpool {
     /// Bytes of a block: a larger row ends the copy.
     static let blockLimit = 64 << 20
 
-    private(set) var count: UInt64 = 0
-    private let descriptor: CInt
-    private var memory: [UInt8] = []
+    let bytes: SpoolBytes
     private var sum = Fingerprint.zero
 
-    init(beside location: StoreLocation) throws(StoreError) {
-        guard case .file(let path) = location else {
-            descriptor = -1
-            return
-        }
-        let descriptor = TemporaryFiles.open(in: CopyFile.directory(of: path))
-        guard descriptor >= 0 else { throw Self.failure() }
-        self.descriptor = descriptor
-    }
-
-    deinit { if descriptor >= 0 { close(descriptor) } }
-
-    /// Bytes that are free where a spool would be.
-    static func room(beside location: StoreLocation) -> UInt64 {
-        guard case .file(let path) = location else { return UInt64(UInt32.max) }
-        var status = statvfs()
-        return statvfs(CopyFile.directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
-    }
-
-    private static func failure() -> StoreError { .noCopy("the file of the copy: \(String(cString: strerror(errno)))") }
-
-    // MARK: Bytes
-
-    func append(_ bytes: [UInt8]) throws(StoreError) {
-        if descriptor < 0 { memory += bytes }
-        var done = 0
-        while descriptor >= 0, done < bytes.count {
-            let more = bytes.withUnsafeBytes { pwrite(descriptor, $0.baseAddress.map { $0 + done }, $0.count - done, off_t(count) + done) }
-            if more < 0, errno == EINTR { continue }
-            guard more > 0 else { throw Self.failure() }
-            done += more
-        }
-        count += UInt64(bytes.count)
-    }
-
-    func read(at offset: UInt64, count wanted: Int) throws(StoreError) -> [UInt8] {
-        guard offset <= count, UInt64(wanted) <= count - offset else { throw .damagedCopy("it ends after \(count) bytes") }
-        guard descriptor >= 0 else { return Array(memory[Int(offset)..<Int(offset) + wanted]) }
-        let bytes = [UInt8](unsafeUninitializedCapacity: wanted) { buffer, filled in
-            while filled < wanted {
-                let more = pread(descriptor, buffer.baseAddress.map { $0 + filled }, wanted - filled, off_t(offset) + filled)
-                if more < 0, errno == EINTR { continue }
-                guard more > 0 else { return }
-                filled += more
-            }
-        }
-        guard bytes.count == wanted else { throw Self.failure() }
-        return bytes
-    }
-
-    // MARK: Blocks
+    /// - Parameter memory: so many of the latest bytes are not written to a file.
+    init(beside location: StoreLocation, memory: Int = 0) { bytes = SpoolBytes(beside: location, memory: memory) }
 
     private static func fingerprint(_ block: [UInt8], behind sum: Fingerprint) -> Fingerprint {
         var hasher = Fingerprint.Hasher(seed: sum.low)
@@ -92,14 +37,14 @@ final class CopySpool {
         var (before, behind) = (ByteWriter(), ByteWriter())
         before.write(UInt32(block.count))
         behind.write(sum)
-        for part in [before.bytes, block, behind.bytes] { try append(part) }
+        for part in [before.bytes, block, behind.bytes] { try bytes.append(part) }
     }
 
     /// The block at a place, kind first, if it is as it was made. Moves the place behind it.
     func block(at place: inout Place) throws(StoreError) -> (kind: Kind, bytes: [UInt8]) {
-        let length = try Self.length(try read(at: place.offset, count: 4)[...], at: place)
-        let block = try read(at: place.offset + 4, count: length)
-        return try Self.check(block, against: try read(at: place.offset + 4 + UInt64(length), count: 16)[...], at: &place)
+        let length = try Self.length(try bytes.read(at: place.offset, count: 4)[...], at: place)
+        let block = try bytes.read(at: place.offset + 4, count: length)
+        return try Self.check(block, against: try bytes.read(at: place.offset + 4 + UInt64(length), count: 16)[...], at: &place)
     }
 
     /// Of the block that the bytes begin with.

@@ -23,7 +23,7 @@ extension Store {
             switch task {
             case .assess:
                 try checkFitForCopy()
-                return .facts(CopyFacts(shape: catalog.copyShape, room: CopySpool.room(beside: location)))
+                return .facts(CopyFacts(shape: catalog.copyShape, room: SpoolBytes.room(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropTakenCopy(because: error)
@@ -50,7 +50,7 @@ extension Store {
     private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
         if offset == 0 {
             dropTakenCopy()
-            copies.taken = try TakenCopy(beside: location)
+            copies.taken = TakenCopy(beside: location)
         }
         guard let copy = copies.taken, copy.count == offset else {
             throw copies.refusal ?? .noCopy("bytes before byte \(offset) of the copy were not written")

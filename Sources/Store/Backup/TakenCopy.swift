@@ -27,7 +27,7 @@ final class TakenCopy {
     /// Steps that must fit on the disk for one to be taken: to clear staged rows away takes room, too.
     private static let spareSteps = 8
 
-    init(beside location: StoreLocation) throws(StoreError) { spool = try CopySpool(beside: location) }
+    init(beside location: StoreLocation) { spool = CopySpool(beside: location) }
 
     /// Takes the next bytes. After an error the copy is of no more use.
     func append(_ bytes: [UInt8], to store: Store) throws(StoreError) {
@@ -68,7 +68,7 @@ final class TakenCopy {
     }
 
     private func stageRows(_ head: CopyHead, _ store: Store) throws(StoreError) {
-        guard CopySpool.room(beside: store.location) >= Self.spareSteps * store.options.scale.copyStepBytes else {
+        guard SpoolBytes.room(beside: store.location) >= Self.spareSteps * store.options.scale.copyStepBytes else {
             throw .noCopy("the disk is nearly full")
         }
         let (connection, known) = (store.connection, stages[waiting.table])

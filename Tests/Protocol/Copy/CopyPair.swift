@@ -4,17 +4,21 @@
 final class CopyPair {
     let taker: SyncHarness
     let giver: SyncHarness
-    /// The copy: 40 pieces and a bit, made in two steps.
-    let content = (0..<41_000).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
+    /// The copy, which is made ten pieces at a time.
+    let content: [UInt8]
     var facts = CopyFacts(shape: 5, room: 1 << 30)
     var takerFacts = CopyFacts(shape: 5, room: 1 << 30)
     var chunkBytes = 3_000
+    var isLogLong = false
     /// Answers in place of the store; nil: as a sound one.
     var interfere: (CopyTask) -> CopyResult? = { _ in nil }
     /// Once so many bytes are written, the session is lost at both ends.
     var cutAt: Int?
 
     private(set) var written: [UInt8] = []
+    /// The bytes that the giver's store has, and the most that it has had at a time since it first forgot some.
+    private(set) var held = 0..<0
+    private(set) var mostHeld = 0
     private(set) var tasks: [CopyTask] = []
     private(set) var news: [CopyNews] = []
     private(set) var notices: [Notice] = []
@@ -23,7 +27,8 @@ final class CopyPair {
     private(set) var laterRequests = 0
     private var work = Queue<(isOfTaker: Bool, output: Sync.Output)>()
 
-    init(members: Int = 2, features: MemberFeatures = .copies, giverBytes: Int = 4_096) {
+    init(members: Int = 2, features: MemberFeatures = .copies, giverBytes: Int = 4_096, copyBytes: Int = 41_000) {
+        content = (0..<copyBytes).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
         var ledger = VersionLedger()
         ledger.apply(.completed(Sample.actor(1), versions: 1...1_000_000))
         func machine(_ ledger: VersionLedger, _ copyBytes: Int) -> SyncHarness {
@@ -60,6 +65,21 @@ final class CopyPair {
         harness.outputs.removeAll { if case .openSession = $0 { true } else if case .write = $0 { true } else { false } }
         collect(isOfTaker: atTaker)
         settle()
+    }
+
+    /// Another node asks the giver for a copy, and thanks for no piece. Returns the answer.
+    func askAsAnother(_ number: UInt64, resuming part: (copy: UInt64, offset: UInt64) = (0, 0)) throws -> CopyFrame? {
+        let id = SessionID(.peer, 1_000 + number)
+        giver.handle(.sessionOpened(id, from: Sample.address(0)))
+        giver.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
+        giver.receive(id, .copy(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, copy: part.copy, offset: part.offset, wants: []))))
+        if giver.outputs.contains(where: { if case .copy = $0 { true } else { false } }) {
+            giver.handle(.copyAnswered(.facts(facts), .estimate(id)))
+        }
+        guard case .copy(let answer)? = try giver.written(isFirst: false).first else { return nil }
+        collect(isOfTaker: false)
+        settle()
+        return answer
     }
 
     private func collect(isOfTaker: Bool) {
@@ -112,8 +132,14 @@ final class CopyPair {
             return .done
         case .install: return written == content ? .installed([]) : .refused("other bytes")
         case .estimate: return .facts(facts)
-        case .make(let isFirst): return .made(bytes: UInt64(isFirst ? 10_240 : content.count), isWhole: !isFirst)
-        case .read(let offset, let count): return .piece(Array(content[Int(offset)..<Int(offset) + count]))
+        case .make(let isFirst):
+            if isFirst { held = 0..<0 }
+            held = held.lowerBound..<min(held.upperBound + 10_240, content.count)
+            if held.lowerBound > 0 { mostHeld = max(mostHeld, held.count) }
+            return .made(bytes: UInt64(held.upperBound), isWhole: held.upperBound == content.count, isUrgent: isLogLong)
+        case .read(let offset, let count, let kept):
+            held = max(held.lowerBound, Int(kept))..<held.upperBound
+            return held.contains(Int(offset)) ? .piece(Array(content[Int(offset)..<Int(offset) + count])) : .refused("it is not there")
         case .dropTaken, .dropMade: return .done
         }
     }

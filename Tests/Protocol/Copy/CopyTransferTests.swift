@@ -99,7 +99,7 @@ import Testing
         let pair = CopyPair()
         pair.interfere = { task in
             switch (step, task) {
-            case (0, .write(2_048, _)), (1, .install), (2, .make(isFirst: false)), (3, .read(3_072, _)): .refused("the disk is full")
+            case (0, .write(2_048, _)), (1, .install), (2, .make(isFirst: false)), (3, .read(3_072, _, _)): .refused("the disk is full")
             default: nil
             }
         }
@@ -159,7 +159,7 @@ import Testing
     func codec() throws {
         let tasks: [CopyTask] = [
             .assess, .write(offset: 7, [1, 2]), .install, .dropTaken, .estimate([.versions(Sample.actor(1), 1...9)]), .make(isFirst: true),
-            .read(offset: 300, count: 1_024), .dropMade,
+            .read(offset: 300, count: 1_024, keepingFrom: 200), .dropMade,
         ]
         for task in tasks {
             var writer = ByteWriter()
@@ -168,7 +168,7 @@ import Testing
             #expect(try reader.readStoreOperation() == .read(ReadRequest(copy: task)))
         }
         let results: [CopyResult] = [
-            .done, .facts(CopyPair().facts), .made(bytes: 9, isWhole: true), .piece([3]), .refused("no"),
+            .done, .facts(CopyPair().facts), .made(bytes: 9, isWhole: false, isUrgent: true), .piece([3]), .refused("no"),
             .installed([.completed(Sample.actor(2), versions: 1...4)]),
         ]
         for result in results { #expect(StoreResult.copied(result).copy == result) }

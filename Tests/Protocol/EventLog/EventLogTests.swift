@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "2e8a99928c24ab06a848eba867aa3885")
+        #expect("\(hasher.finish())" == "a1ee08a641a4dac1f231d4e99f6e369f")
     }
 }
 

@@ -1,0 +1,103 @@
+import Glibc
+import PatinaProtocol
+
+/// Bytes that grow at the end and may be forgotten at the beginning. The latest are in memory; the others are in a file beside the database
+/// that has no name, so that nothing is left of it however the process ends. No error is fatal: nothing is wrong with the database then.
+final class SpoolBytes {
+    private(set) var count: UInt64 = 0
+    private let directory: String
+    private let memoryLimit: UInt64
+    /// The bytes before it are forgotten.
+    private var first: UInt64 = 0
+    /// Has those from its start to `memoryStart`.
+    private var file: (descriptor: CInt, start: UInt64)?
+    private var parts = Queue<(offset: UInt64, bytes: [UInt8])>()
+
+    private var memoryStart: UInt64 { parts.first?.offset ?? count }
+    var bytesInFile: UInt64 { file.map { memoryStart - $0.start } ?? 0 }
+
+    /// - Parameter memory: bytes at most. There is no bound for a database that is no file of the system.
+    init(beside location: StoreLocation, memory: Int) {
+        (directory, memoryLimit) = if case .file(let path) = location { (CopyFile.directory(of: path), UInt64(memory)) } else { ("", .max) }
+    }
+
+    deinit { closeFile() }
+
+    /// Bytes that are free where the file would be.
+    static func room(beside location: StoreLocation) -> UInt64 {
+        guard case .file(let path) = location else { return UInt64(UInt32.max) }
+        var status = statvfs()
+        return statvfs(CopyFile.directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
+    }
+
+    func append(_ bytes: [UInt8]) throws(StoreError) {
+        parts.append((count, bytes))
+        count += UInt64(bytes.count)
+        while count - memoryStart > memoryLimit, let oldest = parts.first {
+            try write(oldest.bytes, at: oldest.offset)
+            parts.popFirst()
+        }
+    }
+
+    /// The file goes as a whole: most file systems write to the disk what they are to cut a hole in.
+    func forget(before offset: UInt64) {
+        first = max(first, min(offset, count))
+        guard first >= memoryStart else { return }
+        closeFile()
+        while let oldest = parts.first, oldest.offset + UInt64(oldest.bytes.count) <= first { parts.popFirst() }
+    }
+
+    func read(at offset: UInt64, count wanted: Int) throws(StoreError) -> [UInt8] {
+        guard offset <= count, UInt64(wanted) <= count - offset else { throw .damagedCopy("it ends after \(count) bytes") }
+        guard offset >= first else { throw .noCopy("the first \(first) bytes of the copy are there no more") }
+        let stored = Int(min(UInt64(wanted), memoryStart - min(offset, memoryStart)))
+        var bytes = [UInt8](unsafeUninitializedCapacity: wanted) { buffer, filled in
+            while let file, filled < stored {
+                let place = off_t(offset - file.start) + filled
+                let more = pread(file.descriptor, buffer.baseAddress.map { $0 + filled }, stored - filled, place)
+                if more < 0, errno == EINTR { continue }
+                guard more > 0 else { return }
+                filled += more
+            }
+        }
+        guard bytes.count == stored else { throw Self.failure() }
+        var index = part(at: offset + UInt64(stored))
+        while bytes.count < wanted {
+            let part = parts[index]
+            bytes += part.bytes.dropFirst(Int(offset + UInt64(bytes.count) - part.offset)).prefix(wanted - bytes.count)
+            index += 1
+        }
+        return bytes
+    }
+
+    /// Index of the last part that begins at or before a byte.
+    private func part(at offset: UInt64) -> Int {
+        var (low, high) = (0, parts.count)
+        while high - low > 1 {
+            let middle = (low + high) / 2
+            if parts[middle].offset <= offset { low = middle } else { high = middle }
+        }
+        return low
+    }
+
+    private func write(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
+        let file = file ?? (TemporaryFiles.open(in: directory), offset)
+        guard file.descriptor >= 0 else { throw Self.failure() }
+        self.file = file
+        var done = 0
+        while done < bytes.count {
+            let place = off_t(offset - file.start) + done
+            let more = bytes.withUnsafeBytes { pwrite(file.descriptor, $0.baseAddress.map { $0 + done }, $0.count - done, place) }
+            if more < 0, errno == EINTR { continue }
+            guard more > 0 else { throw Self.failure() }
+            done += more
+        }
+    }
+
+    private func closeFile() {
+        if let file { close(file.descriptor) }
+        file = nil
+    }
+
+    private static func failure() -> StoreError { .noCopy("the file of the copy: \(String(cString: strerror(errno)))") }
+}

@@ -1,0 +1,103 @@
+// Goal: a large copy with one fast taker needs no file, and nobody else is held up by that for long.
+// Method: two sync machines that talk to each other; the store that the test plays refuses what it was told to forget.
+
+import Testing
+
+@testable import PatinaProtocol
+
+@Suite struct CopyPaceTests {
+    /// What is made whatever the taker does, with the threshold of the pair.
+    private static let shared = 32 * 4_096
+    private let pair = CopyPair(copyBytes: 400_000)
+    private let installed = CopyNews.installed(giver: Sample.address(1), bytes: 400_000)
+
+    private func breakOff(at bytes: Int) {
+        pair.cutAt = bytes
+        pair.talk()
+    }
+
+    @Test("copy: behind its first bytes it is made a window ahead of its taker, and forgotten a window behind")
+    func inStep() {
+        pair.talk()
+        #expect(pair.news.last == installed)
+        #expect((1...(2 * CopyLimits.window * 1_024 + 10_240 + 1_024)).contains(pair.mostHeld))
+    }
+
+    @Test("copy: one that is made in step goes on after a break at any byte", arguments: (9..<29).map { $0 * 13_000 })
+    func resumed(at bytes: Int) {
+        breakOff(at: bytes)
+        #expect(pair.held.upperBound < bytes + 45_000)
+        pair.talk()
+        #expect(pair.news.last == installed)
+        #expect(pair.tasks.count { $0 == .make(isFirst: true) } == 1)
+    }
+
+    @Test("copy: making waits for no taker that is slow")
+    func slow() {
+        breakOff(at: 5_000)
+        pair.pass(.seconds(5), atTaker: false)
+        #expect((Self.shared..<Self.shared + 10_240).contains(pair.held.upperBound))
+        pair.pass(.seconds(20), atTaker: false)
+        #expect(pair.held == 0..<400_000)
+        pair.talk()
+        #expect(pair.news.last == installed && pair.held.lowerBound == 0)
+    }
+
+    @Test("copy: making waits for no taker once the write-ahead log is long")
+    func urgent() {
+        pair.isLogLong = true
+        breakOff(at: 5_000)
+        #expect(pair.held == 0..<400_000)
+    }
+
+    @Test("copy: a taker that was turned away by its only giver asks again within seconds")
+    func again() throws {
+        for number in UInt64(0)..<2 { _ = try pair.askAsAnother(number) }
+        for _ in 0..<3 { pair.talk() }
+        #expect(pair.news.last == .declined(reason: "\(Sample.address(1)) gives copies to others"))
+        #expect(pair.taker.sync.taker.notBefore <= pair.taker.now + CopyLimits.busyPause && pair.taker.sync.taker.tried.isEmpty)
+    }
+
+    @Test("copy: a taker earns time by what it has taken")
+    func earned() {
+        var pace = CopyPace(copyBytes: 8 << 20, pieceBytes: 256 << 10, now: .zero)
+        pace.follow(CopyTransfer(pieceBytes: 256 << 10, offset: 100 * CopyLimits.leastPace))
+        pace.tend(now: .zero + .seconds(109))
+        #expect(!pace.wantsMore(than: 10 << 30))
+        pace.tend(now: .zero + .seconds(111))
+        #expect(pace.wantsMore(than: 10 << 30))
+    }
+
+    @Test("copy: a second taker that comes early shares it, and nothing is forgotten")
+    func early() throws {
+        breakOff(at: 50_000)
+        let name = try #require(pair.giver.sync.giver.made?.name)
+        #expect(try pair.askAsAnother(0) == .offer(copy: name, offset: 0, databaseBytes: 50_000))
+        pair.talk()
+        #expect(pair.news.last == installed && pair.held == 0..<400_000)
+    }
+
+    @Test("copy: who asks for what is forgotten is turned away, and is given a new one as soon as the first taker is through")
+    func late() throws {
+        breakOff(at: 200_000)
+        let name = try #require(pair.giver.sync.giver.made?.name)
+        #expect(try pair.askAsAnother(0) == .decline(.busy))
+        #expect(try pair.askAsAnother(1, resuming: (name, 1_024)) == .decline(.busy))
+        pair.talk()
+        #expect(pair.news.last == installed && pair.tasks.contains(.dropMade))
+        guard case .offer(let copy, 0, _)? = try pair.askAsAnother(2) else { throw MalformedInput("no offer") }
+        #expect(copy != name)
+    }
+
+    @Test("copy: a session that broke unnoticed does not end the copy when its last thanks arrive")
+    func stale() throws {
+        breakOff(at: 200_000)
+        let name = try #require(pair.giver.sync.giver.made?.name)
+        _ = try pair.askAsAnother(0, resuming: (name, UInt64(pair.written.count)))
+        breakOff(at: 300_000)
+        pair.giver.receive(SessionID(.peer, 1_000), .copy(.more))
+        #expect(!pair.giver.outputs.contains { if case .copy = $0 { true } else { false } })
+        pair.talk()
+        #expect(pair.news.last == installed)
+    }
+}

@@ -76,7 +76,8 @@ def cluster(count: int) -> Document:
              "first_key": "7"}]},
         "audit": {"rows": 91_200_000, "passes": 38, "last_pass": NOW - 200_000, "mended": 2, "not_mended": 0, "mended_elsewhere": 0,
                   "left": 0, "open": [{"table": "apps", "key": "shop", "cause": "differs"}]},
-        "certificates": [{"key": "gossip.tls.cert_file", "path": "/etc/patina/server_cert.pem", "ends": NOW + 212 * 86_400_000}]}
+        "certificates": [{"key": "gossip.tls.cert_file", "path": "/etc/patina/server_cert.pem", "ends": NOW + 212 * 86_400_000}],
+        "copy": None}
 
 
 class Stage(http.server.ThreadingHTTPServer):

@@ -75,7 +75,7 @@ location / {{ proxy_pass http://127.0.0.1:{agent.api_port}; }} }}
             wanted = str(row).encode()
             loop.run(5, lambda: all(any(wanted in line for line in lines) for lines in heard.values()))
             late = [place for place, lines in heard.items() if not any(wanted in line for line in lines)]
-            check(not late, f"row {row} did not come: {late}")
+            check(not late, f"row {row} did not come; these did: { {place: heard[place] for place in late} }; ended: {ended}")
 
         change(7001, 1)
         change(7002, PATIENCE + 3)

@@ -53,6 +53,7 @@ extension Subscriptions {
                 plan.subscriptions.contains { $0.isFollowed || $0.isRunningLong } || starting.contains { $0.subscription.plan === plan }
             })
         feed.follow(followed.sorted())
+        settleTables()
     }
 
     /// May be called on another thread than the rest, as long as nothing else is called meanwhile.

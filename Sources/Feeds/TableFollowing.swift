@@ -6,7 +6,9 @@ final class TableClient {
     let number: UInt64
     let table: String
     let sink: any TableSink
-    /// Told once no transaction is under way that began before.
+    /// No transaction that began before was under way when a turn began: that turn takes the last commit that lacks rows of the table.
+    var isSettled = false
+    /// Told behind that turn.
     var isOpen = false
     /// Nil while the sink takes what there is.
     var waiting: [ChangedKey]?
@@ -41,10 +43,15 @@ extension Subscriptions {
     /// At most so many keys wait for a client that is slow. It loses the stream then, and knows that it has to read the table.
     static let waitingKeys = 10_240
 
+    /// To be called before a turn takes its commits. Asked later, the answer would also be yes for a commit that is left for the next.
+    func settleTables() {
+        guard hasWaitingTables, feed.isSettled else { return }
+        for client in tables { client.isSettled = true }
+    }
+
     func tellTables(_ changed: ChangedRows) {
         for client in tables where client.isOpen { tell(client, changed) }
-        guard hasWaitingTables, feed.isSettled else { return }
-        for client in tables where !client.isOpen {
+        for client in tables where client.isSettled && !client.isOpen {
             client.isOpen = true
             // Clients of one table share the name of their stream.
             let id = tableIDs[client.table] ?? SubscriptionID(.random(using: &random))

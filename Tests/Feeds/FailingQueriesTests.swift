@@ -18,8 +18,9 @@ private final class Answer: Sendable {
 private final class TableClient: TableSink, @unchecked Sendable {
     var keys: [ChangedKey] = []
     var end: SubscriptionEnd?
+    var isOpen = false
 
-    func open(_ id: SubscriptionID) {}
+    func open(_ id: SubscriptionID) { isOpen = true }
     func refuse(_ refusal: SubscriptionRefusal) { end = .failed(refusal.description) }
     func end(_ reason: SubscriptionEnd) { end = reason }
     func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState {
@@ -215,6 +216,27 @@ private final class TableClient: TableSink, @unchecked Sendable {
         node.subscriptions.turn()
         #expect("\(try #require(clients[1].refusal))".contains("ask for fewer rows"))
         #expect(clients[0].refusal.map { if case .unavailable = $0 { true } else { false } } == true)
+    }
+
+    @Test("followed tables: an older transaction that commits in the middle of the first turn does not end the stream")
+    func commitWithinFirstTurn() throws {
+        let node = try FollowingNode(Self.schema)
+        let table = TableClient()
+        var next: SharedTransaction? = SharedTransaction(
+            [Statement("INSERT INTO other VALUES (1)")],
+            didEnd: {
+                _ = node.subscriptions.follow("docs", table)
+                node.subscriptions.prepareTurn()
+                #expect(throws: Never.self) { try node.subscriptions.openSnapshot() }
+            })
+        _ = node.store.transactTogether { next.take() }
+        node.subscriptions.take([])
+        node.turn()
+        #expect(table.isOpen)
+        try node.write("INSERT INTO docs (id) VALUES (1)")
+        node.turn()
+        #expect(table.end == nil)
+        #expect(table.keys.count == 1)
     }
 
     @Test("followed tables: a row that is as it was is no news")

@@ -108,10 +108,12 @@ extension Subscriptions {
                 send(.position(last), to: client)
             }
             while !client.isBusy, let last = client.last, changeClients.contains(where: { $0 === client }) {
+                // Read first: the writer may shorten the history at any time, and what is still there afterwards was there before.
+                let read = Result { () throws(StoreError) in try history.read(behind: last) }
                 guard let range = try history.range(), try history.contains(last, range) else {
                     throw .statementRefused(message: "the client was too slow: read the tables, then follow without `after`", sql: "")
                 }
-                let parts = try history.read(behind: last)
+                let parts = try read.get()
                 if parts.isEmpty { return }
                 let shown = client.rights?.shown(parts) ?? parts
                 if shown.isEmpty, let end = parts.last?.end { passOver(upTo: end, for: client) } else { client.silentCommits = 0 }

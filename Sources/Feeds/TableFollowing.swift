@@ -28,14 +28,18 @@ extension Subscriptions {
     /// - Parameter table: its name, letter by letter.
     /// - Returns: nil when the client was refused.
     public func follow(_ table: String, _ sink: any TableSink) -> ClientNumber? {
-        guard evaluator.schema.table(named: table) != nil else {
-            sink.refuse(.query("table not found in schema: \(table)"))
-            return nil
-        }
+        guard admits(table, sink) else { return nil }
         let client = TableClient(number: nextClient, table: table, sink: sink)
         nextClient += 1
         tables.append(client)
         return client.number
+    }
+
+    /// Refuses a table that is not there.
+    private func admits(_ table: String, _ sink: any TableSink) -> Bool {
+        if evaluator.schema.table(named: table) != nil { return true }
+        sink.refuse(.query("table not found in schema: \(table)"))
+        return false
     }
 
     var hasWaitingTables: Bool { tables.contains { !$0.isOpen } }
@@ -52,6 +56,10 @@ extension Subscriptions {
     func tellTables(_ changed: ChangedRows) {
         for client in tables where client.isOpen { tell(client, changed) }
         for client in tables where client.isSettled && !client.isOpen {
+            guard admits(client.table, client.sink) else {
+                tables.removeAll { $0 === client }
+                continue
+            }
             client.isOpen = true
             // Clients of one table share the name of their stream.
             let id = tableIDs[client.table] ?? SubscriptionID(.random(using: &random))

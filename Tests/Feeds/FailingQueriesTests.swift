@@ -227,9 +227,9 @@ private final class TableClient: TableSink, @unchecked Sendable {
             didEnd: {
                 _ = node.subscriptions.follow("docs", table)
                 node.subscriptions.prepareTurn()
-                #expect(throws: Never.self) { try node.subscriptions.openSnapshot() }
             })
         _ = node.store.transactTogether { next.take() }
+        try node.subscriptions.openSnapshot()
         node.subscriptions.take([])
         node.turn()
         #expect(table.isOpen)
@@ -237,6 +237,18 @@ private final class TableClient: TableSink, @unchecked Sendable {
         node.turn()
         #expect(table.end == nil)
         #expect(table.keys.count == 1)
+    }
+
+    @Test("followed tables: no stream opens on one that was dropped before the first turn")
+    func droppedBeforeFirstTurn() throws {
+        let node = try FollowingNode(Self.schema)
+        let table = TableClient()
+        #expect(node.subscriptions.follow("docs", table) != nil)
+        let drop = SchemaFile(path: "schema.sql", text: "DROP TABLE IF EXISTS docs")
+        _ = try node.store.applySchema([drop], allowDestructive: true)
+        #expect(node.feed.hasNewSchema)
+        node.turn()
+        #expect(!table.isOpen && table.end != nil && !node.feed.hasNewSchema)
     }
 
     @Test("followed tables: a row that is as it was is no news")

@@ -121,6 +121,8 @@ final class SubscriptionThread: Sendable {
             if let damage = subscriptions.damage { fatal.complete(damage) }
             switch next(subscriptions, notBefore: rested) {
             case .commands(let commands):
+                // Whoever has just been told that a table is there may ask for it.
+                if feed.hasNewSchema { turn(subscriptions, &failures, logger) }
                 for command in commands {
                     switch command {
                     case .subscribe(let id, let request, let sink, let bearer):

@@ -73,6 +73,9 @@ public final class CommitFeed: Sendable {
         return writing == -1 || writing == revision
     }
 
+    /// Whether a commit that nobody has taken yet has changed the schema.
+    package var hasNewSchema: Bool { state.withLock { $0.pending.contains(where: \.changesSchema) } }
+
     // MARK: The store's side
 
     /// The revision by which the transaction that begins notes rows.

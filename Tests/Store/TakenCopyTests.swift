@@ -278,6 +278,13 @@ import Testing
         try giver.run("UPDATE t SET v = zeroblob(5000)")
         guard case .made(_, false, let after) = source.perform(.make(isFirst: false)) else { throw StoreError.closed }
         #expect(!before && after)
+        // The file of a log that has begun anew is still as large.
+        _ = source.perform(.dropMade)
+        try giver.connection.execute("PRAGMA journal_size_limit = -1")
+        try giver.connection.execute("PRAGMA wal_checkpoint(RESTART)")
+        try giver.run("DELETE FROM t WHERE id = 1")
+        guard case .made(_, false, let later) = source.perform(.make(isFirst: true)) else { throw StoreError.closed }
+        #expect(!later)
     }
 
     @Test("copy: made in steps beside a writer it is of one moment; readers see it whole or not, and no file is left")

@@ -8,6 +8,7 @@ from harness import Agent, Workspace, check, check_equal, free_ports, wait_for_e
 
 ROWS = 8_000
 INSTALLED = "the copy of the database is installed"
+MAKING = "making a copy of the database"
 
 
 class Host(Agent):
@@ -67,3 +68,21 @@ def test_copy_for_a_new_node(workspace: Workspace) -> None:
     check("copy" not in unwilling.log_text().replace(str(workspace.directory), ""), f"no word of a copy\n{unwilling.log_end()}")
     taker.kill()
     taker.cli("db", "check", taker.database)
+
+
+def test_copy_in_step(workspace: Workspace) -> None:
+    """A copy beyond what takers may share is forgotten behind its taker, who has every row; the next one is given a new copy."""
+    giver = Agent(workspace, "giver", lines="copy_above_mb = 1").start()
+    # 60 MB, of which the first 32 MiB are kept for others.
+    for first in range(0, 60_000, 5_000):
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {first + 4_999})"
+        giver.client().execute(f"{numbers} INSERT INTO rows SELECT i, 'giver', i, hex(randomblob(500)) FROM n")
+    # So that no broadcast is left over for those who come.
+    giver.terminate()
+    giver.start()
+    for made, name in enumerate(("first", "second"), start=1):
+        taker = Agent(workspace, name, [giver], lines="copy_above_mb = 1").start()
+        wait_until(lambda taker=taker: INSTALLED in taker.log_text(), 60, f"the {name} taker has a copy")
+        check_equal(giver.log_text().count(MAKING), made, "copies that were made")
+        wait_for_equal_dumps([giver, taker], 60)
+        taker.terminate()

@@ -38,8 +38,11 @@ struct CopyPace: Sendable {
         if isInStep, written >= shared { kept = max(kept, written) }
     }
 
-    /// Stops waiting for a taker that is too slow.
-    mutating func tend(now: Instant) {
-        if now - begunAt > CopyLimits.headStart + .seconds(sent / CopyLimits.leastPace) { hurry() }
+    /// Stops waiting for a taker that is too slow, or has stopped: the store tells of a long log only while it makes the copy.
+    ///
+    /// - Parameter usedAt: when a piece was sent last.
+    mutating func tend(usedAt: Instant, now: Instant) {
+        let isSlow = now - begunAt > CopyLimits.headStart + .seconds(sent / CopyLimits.leastPace)
+        if isSlow || now - usedAt > CopyLimits.headStart { hurry() }
     }
 }

@@ -182,7 +182,7 @@ extension Sync {
     /// With every round: stops waiting for a slow taker, and drops a copy that nobody wants any more.
     mutating func tendGiving(now: Instant, into outputs: inout [Output]) {
         guard let made = giver.made else { return }
-        giver.made?.pace.tend(now: now)
+        giver.made?.pace.tend(usedAt: made.usedAt, now: now)
         if !giver.isStoreBusy, now - made.usedAt >= CopyLimits.keeping { dropMade(now: now, into: &outputs) }
         giveOn(into: &outputs)
     }

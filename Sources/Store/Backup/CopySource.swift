@@ -1,5 +1,4 @@
 import CSQLite
-import Glibc
 import PatinaProtocol
 
 /// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
@@ -11,6 +10,7 @@ package final class CopySource {
     private var spool: CopySpool?
     /// While the copy is not whole.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
+    private var headroom: LogHeadroom?
 
     /// With connections of its own, beside the writer.
     package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
@@ -73,17 +73,17 @@ package final class CopySource {
                 Self.end(reader)
                 throw error
             }
+            if case .file(let path) = location { headroom = LogHeadroom(database: path) }
         }
         guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
-        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: isLogLong)
+        let logBytes = heldLogBytes
+        if logBytes <= longLog { headroom?.keep(ahead: logBytes, between: between) }
+        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: logBytes > longLog)
     }
 
-    private var isLogLong: Bool {
-        guard case .file(let path) = location else { return false }
-        var status = stat()
-        return stat(path + "-wal", &status) == 0 && status.st_size > longLog
-    }
+    /// Not the size of its file, which stays large for a while after a bulk load.
+    private var heldLogBytes: Int64 { making.flatMap { LogIndex($0.reader.connection)?.bytes } ?? 0 }
 
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
         try clocks.checkPlainForCopy()
@@ -167,7 +167,7 @@ package final class CopySource {
 
     private func endMaking() {
         guard let reader = making?.reader else { return }
-        making = nil
+        (making, headroom) = (nil, nil)
         Self.end(reader)
     }
 

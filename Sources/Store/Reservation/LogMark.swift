@@ -126,6 +126,8 @@ struct LogIndex {
     var moved: UInt32 { memory.load(fromByteOffset: Self.movedOffset, as: UInt32.self) }
     /// Frames that the last checkpoint meant to move: more than `moved` while it works, and when it has failed.
     var attempted: UInt32 { memory.load(fromByteOffset: Self.attemptedOffset, as: UInt32.self) }
+    /// Bytes of the committed frames, with their headers.
+    var bytes: Int64 { Int64(frames) * (pageBytes + 24) }
     /// Bytes of a page.
     var pageBytes: Int64 {
         // 1 stands for 65,536.

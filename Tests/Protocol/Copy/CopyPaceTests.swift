@@ -58,14 +58,19 @@ import Testing
         #expect(pair.taker.sync.taker.notBefore <= pair.taker.now + CopyLimits.busyPause && pair.taker.sync.taker.tried.isEmpty)
     }
 
-    @Test("copy: a taker earns time by what it has taken")
+    @Test("copy: a taker earns time by what it has taken, but none for taking nothing")
     func earned() {
         var pace = CopyPace(copyBytes: 8 << 20, pieceBytes: 256 << 10, now: .zero)
         pace.follow(CopyTransfer(pieceBytes: 256 << 10, offset: 100 * CopyLimits.leastPace))
-        pace.tend(now: .zero + .seconds(109))
-        #expect(!pace.wantsMore(than: 10 << 30))
-        pace.tend(now: .zero + .seconds(111))
-        #expect(pace.wantsMore(than: 10 << 30))
+        func isAwaited(at now: Int, lastPiece: Int) -> Bool {
+            var tended = pace
+            tended.tend(usedAt: .zero + .seconds(lastPiece), now: .zero + .seconds(now))
+            return !tended.wantsMore(than: 10 << 30)
+        }
+        #expect(isAwaited(at: 109, lastPiece: 108))
+        #expect(!isAwaited(at: 111, lastPiece: 110))
+        #expect(isAwaited(at: 59, lastPiece: 50))
+        #expect(!isAwaited(at: 61, lastPiece: 50))
     }
 
     @Test("copy: a second taker that comes early shares it, and nothing is forgotten")

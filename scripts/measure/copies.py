@@ -2,8 +2,10 @@
 """How long a new node takes to have a large table, in how much memory, and what the giver's writes notice: by a copy, and by versions.
 
 All files are below $TMPDIR, which needs four times the size of the database. For 10 GB: --rows 23300000 --ways copy
+The giver writes alone before the new node comes and after it has gone, because what a disk takes for a sync drifts.
 """
 
+import argparse
 import multiprocessing
 import multiprocessing.synchronize
 import os
@@ -12,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from multiprocessing.connection import Connection
 
 from common import Agent, Workspace, arguments, machine, percentile, print_fragment
@@ -92,6 +95,7 @@ def filled(workspace: Workspace, rows: int, lines: str, schema: str = SCHEMA) ->
         numbers = f"WITH RECURSIVE n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {min(first + BATCH, rows) - 1})"
         client.execute(f"{numbers} INSERT INTO t SELECT i, {name}, i, hex(randomblob(180)) FROM n")
     giver.terminate(60)
+    os.sync()
     return giver
 
 
@@ -103,45 +107,64 @@ def halves() -> tuple[set[int], set[int]]:
     return set(processors[:len(processors) // 2]), set(processors[len(processors) // 2:])
 
 
-def join(patina: str, rows: int, way: str, quiet: float, limit: float, elsewhere: str) -> list[str]:
-    """One line of the table. The limit is the speed of the link or of the disk, in bytes a second."""
-    workspace = Workspace(patina)
-    folder = tempfile.TemporaryDirectory(dir=elsewhere or workspace.directory, ignore_cleanup_errors=True)
+def alone(giver: Agent, seconds: float) -> list[float]:
+    """Seconds of each write without a new node."""
+    writer = Writer(giver)
+    time.sleep(seconds)
+    times = writer.end()
+    # In the first ones caches are cold, and the log's file still grows.
+    return times[len(times) // 4:]
+
+
+def join(giver: Agent, taker: Agent, rows: int, of_taker: set[int]) -> tuple[float, int, float, list[float]]:
+    """Seconds until the new node has all rows, its peak memory in bytes, seconds of its longest write and of each of the giver's."""
+    samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
+    found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
+    writer, began = Writer(giver), time.monotonic()
+    os.sched_setaffinity(0, of_taker)
+    taker.start(wait=False)
+    wait_until(taker.answers, 20, "the new node answers")
+    client, own = taker.client(120), Writer(taker, pause=0.1)
+    wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=max(0.02, rows / 1e8))
+    took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
+    waited = max(own.end())
+    wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)
+    taker.kill()
+    return took, peak, waited, giving
+
+
+def measure(options: argparse.Namespace, way: str, limit: float) -> Iterator[list[str]]:
+    """A line of the table for each round. The limit is the speed of the link or of the disk, in bytes a second."""
+    workspace = Workspace(options.patina)
     everywhere = os.sched_getaffinity(0)
     # What is started inherits them.
     of_giver, of_taker = halves() if way == "apart" else (everywhere, everywhere)
     lines = "copy_above_mb = 0" if way == "versions" else ""
     schema = INDEXED if way == "indexed" else SCHEMA
     try:
-        giver = filled(workspace, rows, lines, schema)
+        giver = filled(workspace, options.rows, lines, schema)
         size = giver.database.stat().st_size
-        os.sched_setaffinity(0, of_giver)
-        writer = Writer(giver.start())
-        time.sleep(quiet)
-        alone = writer.end()
-
-        taker = Agent(workspace, "taker", [giver], schema=schema, lines=lines)
-        taker.database = pathlib.Path(folder.name) / "patina.db"
-        taker.write_configuration([giver], None, lines)
-        samples = range(0, rows, BATCH * -(-rows // (BATCH * SAMPLES)))
-        found = f"SELECT count(*) FROM t WHERE id IN ({', '.join(map(str, samples))})"
-        writer, began = Writer(giver), time.monotonic()
-        os.sched_setaffinity(0, of_taker)
-        taker.start(wait=False)
-        wait_until(taker.answers, 20, "the new node answers")
-        client, own = taker.client(120), Writer(taker, pause=0.1)
-        wait_until(lambda: client.scalar(found) == len(samples), PATIENCE, "the new node has the rows", pause=max(0.02, rows / 1e8))
-        took, peak, giving = time.monotonic() - began, taker.resident_bytes("VmHWM"), writer.end()
-        waited = max(own.end())
-        wait_until(lambda: client.scalar("SELECT count(*) FROM t") == rows, 60, "the new node has every row", pause=1)
-        by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
-        share = f"{size / took / limit:.0%} of {limit / 1e6:.0f} MB/s"
-        return [
-            f"{by}, {way}" if way in ("apart", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s", share,
-            f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", spread(giving), spread(alone)]
+        for number in range(options.rounds):
+            os.sched_setaffinity(0, of_giver)
+            before = alone(giver.start(), options.quiet)
+            taker = Agent(workspace, f"taker-{number}", [giver], schema=schema, lines=lines)
+            with tempfile.TemporaryDirectory(dir=options.elsewhere or workspace.directory, ignore_cleanup_errors=True) as folder:
+                taker.database = pathlib.Path(folder) / "patina.db"
+                taker.write_configuration([giver], None, lines)
+                took, peak, waited, giving = join(giver, taker, options.rows, of_taker)
+            giver.terminate(60)
+            os.sync()
+            os.sched_setaffinity(0, of_giver)
+            after = alone(giver.start(), options.quiet)
+            giver.terminate(60)
+            by = "a copy" if "taking a copy" in taker.log_text() and "is given up" not in taker.log_text() else "versions"
+            ratio = percentile(giving, 99) / min(percentile(before, 99), percentile(after, 99))
+            yield [
+                f"{by}, {way}" if way in ("apart", "indexed") else by, f"{size / 1e6:.0f} MB", f"{took:.1f} s",
+                f"{size / took / limit:.0%} of {limit / 1e6:.0f} MB/s", f"{peak / 2**20:.0f} MiB", f"{waited:.2f} s", spread(giving),
+                f"{max(giving) * 1000:.0f} ms", spread(before), spread(after), f"{ratio:.2f}"]
     finally:
         workspace.close()
-        folder.cleanup()
         os.sched_setaffinity(0, everywhere)
 
 
@@ -150,7 +173,7 @@ def main() -> None:
         __doc__, rows=(600_000, f"rows of the table, {ROW_BYTES} bytes each"), quiet=(20.0, "seconds for which the giver writes alone"),
         link=(0, "Mbit/s between the agents, with `unshare` and `tc`; 0: as fast as loopback is"),
         elsewhere=("", "a folder for the new node's database, on another disk or in memory"),
-        ways=(",".join(WAYS), "the lines of the table"))
+        ways=(",".join(WAYS), "the lines of the table"), rounds=(1, "new nodes, one after the other, for each way"))
     ways = parsed.ways.split(",")
     if not set(ways) <= set(WAYS):
         raise SystemExit(f"--ways takes some of {','.join(WAYS)}")
@@ -166,8 +189,8 @@ def main() -> None:
         "the giver with its client. The disk's speed is that of one "
         "file of the same size, written in a row and synced.",
         ["by", "database", "time", "of link or disk", "peak memory", "its longest write", "giver's writes, p50 / p90 / p99 ms",
-         "without a new node"],
-        [join(parsed.patina, parsed.rows, way, parsed.quiet, limit, parsed.elsewhere) for way in ways])
+         "longest", "before", "after", "p99, times the lower of these"],
+        (line for way in ways for line in measure(parsed, way, limit)))
 
 
 if __name__ == "__main__":

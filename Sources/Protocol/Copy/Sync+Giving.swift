@@ -7,6 +7,8 @@ struct CopyGiver: Sendable {
         let begunAt: Instant
         var usedAt: Instant
         var pace: CopyPace
+        /// Nil once it was offered to a second node.
+        var onlyTaker: Address?
         /// Nil until the store has begun.
         var bytes: UInt64?
         var isWhole = false
@@ -46,11 +48,15 @@ extension Sync {
             // Whoever catches up may have versions without what has overwritten them.
             let isBehind = taker.phase != .idle || catchUp.isOverflown || own.contains { $0.isFarBehind && $0.isFetching }
             guard copies, !isBehind, now >= giver.notBefore else { return decline(.unable, at: index, into: &outputs) }
+            let isInTheWay = place(for: ask, now: now) == nil
+            // Its taker has lost what it had, as by a restart: nobody will come for the rest.
+            let isForsaken = isInTheWay && giver.made?.onlyTaker == served[index].client
             // One place is left for sessions of the usual kind.
-            guard takers < max(1, min(CopyLimits.takers, limits.servedSessions - 1)), place(for: ask, now: now) != nil else {
+            guard isForsaken || (!isInTheWay && takers < max(1, min(CopyLimits.takers, limits.servedSessions - 1))) else {
                 return decline(.busy, at: index, into: &outputs)
             }
             served[index].state = .estimating(ask)
+            if isForsaken { dropMade(now: now, into: &outputs) }
         case (.giving(var transfer), .more):
             guard transfer.credit < CopyLimits.window else { throw MalformedInput("thanks for a piece that was not sent") }
             transfer.credit += 1
@@ -155,10 +161,12 @@ extension Sync {
         case .new:
             guard facts.databaseBytes <= facts.room / CopyLimits.giverRoom, now >= giver.notBefore else { return .unable }
             let pace = CopyPace(copyBytes: configuration.copyBytes, pieceBytes: ask.pieceBytes, now: now)
-            giver.made = CopyGiver.Made(name: random.next() | 1, shape: facts.shape, begunAt: now, usedAt: now, pace: pace)
+            giver.made = CopyGiver.Made(
+                name: random.next() | 1, shape: facts.shape, begunAt: now, usedAt: now, pace: pace, onlyTaker: served[index].client)
             outputs.append(.copyNews(.making(databaseBytes: facts.databaseBytes)))
         }
         giver.made?.usedAt = now
+        if giver.made?.onlyTaker != served[index].client { giver.made?.onlyTaker = nil }
         served[index].state = .giving(CopyTransfer(pieceBytes: ask.pieceBytes, offset: offset))
         let offer = CopyFrame.offer(copy: giver.made?.name ?? 0, offset: offset, databaseBytes: facts.databaseBytes)
         write(offer, to: served[index].id, into: &outputs)

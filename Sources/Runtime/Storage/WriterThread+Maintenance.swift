@@ -20,7 +20,7 @@ extension WriterThread {
         guard store.failure == nil, let step = plan.next(now: .now) else { return }
         let changed = state.withLock { $0.maintenance }?.changed
         var hasMore = false
-        let isDone = measured("maintenance") { () throws(StoreError) in
+        let isDone = measured("maintenance (\(step.purpose))") { () throws(StoreError) in
             switch step {
             case .upkeep:
                 let done = try store.upkeep()
@@ -76,4 +76,18 @@ extension WriterThread {
 
     /// Steps of maintenance so far, and how long the longest kept the writer.
     var maintenanceSteps: (count: UInt64, longest: Duration) { state.withLock { ($0.maintenanceSteps, $0.longestMaintenanceStep) } }
+}
+
+extension MaintenancePlan.Step {
+    /// For the log.
+    fileprivate var purpose: String {
+        switch self {
+        case .upkeep: "after a change of the schema or a copy"
+        case .task(.clocks): "folding clocks"
+        case .task(.tombstones): "removing old tombstones"
+        case .task(.keyLists): "removing key lists"
+        case .task(.vacuum): "giving free pages back"
+        case .task(.ledger): "writing down known versions"
+        }
+    }
 }

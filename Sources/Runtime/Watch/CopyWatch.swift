@@ -14,6 +14,11 @@ struct CopyWatch {
     mutating func hear(_ news: CopyNews, now: Instant, _ logger: Logger) {
         switch news {
         case .begun(let giver, let offset, let databaseBytes):
+            if offset == 0, let progress {
+                logger.warning(
+                    "what had come of the copy is dropped: its giver has it no more",
+                    metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)"])
+            }
             (progress, toldAt) = (IncomingCopy(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)
             logger.info(
                 offset == 0 ? "taking a copy of the database" : "going on with the copy of the database",

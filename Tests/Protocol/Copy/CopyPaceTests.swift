@@ -94,6 +94,20 @@ import Testing
         #expect(copy != name)
     }
 
+    @Test("copy: a taker that was restarted is given a new one at once, unless another node shares the old", arguments: [false, true])
+    func restarted(isShared: Bool) throws {
+        breakOff(at: isShared ? 50_000 : 200_000)
+        if isShared {
+            pair.pass(CopyLimits.freshness / 2, atTaker: false)
+            _ = try pair.askAsAnother(0)
+            pair.pass(CopyLimits.freshness / 2, atTaker: false)
+        }
+        pair.restartTaker()
+        pair.talk()
+        #expect((pair.news.last == installed) == !isShared)
+        #expect(pair.tasks.count { $0 == .make(isFirst: true) } == (isShared ? 1 : 2))
+    }
+
     @Test("copy: a session that broke unnoticed does not end the copy when its last thanks arrive")
     func stale() throws {
         breakOff(at: 200_000)

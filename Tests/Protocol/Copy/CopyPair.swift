@@ -2,7 +2,7 @@
 
 /// A sync machine that lacks a million versions, one that has them, and stores that do what the test says.
 final class CopyPair {
-    let taker: SyncHarness
+    private(set) var taker: SyncHarness
     let giver: SyncHarness
     /// The copy, which is made ten pieces at a time.
     let content: [UInt8]
@@ -26,6 +26,7 @@ final class CopyPair {
     /// Requests for versions since a copy was last spoken of.
     private(set) var laterRequests = 0
     private var work = Queue<(isOfTaker: Bool, output: Sync.Output)>()
+    private let newTaker: () -> SyncHarness
 
     init(members: Int = 2, features: MemberFeatures = .copies, giverBytes: Int = 4_096, copyBytes: Int = 41_000) {
         content = (0..<copyBytes).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
@@ -39,7 +40,8 @@ final class CopyPair {
             harness.context.traits[0].features = features
             return harness
         }
-        (taker, giver) = (machine(VersionLedger(), 4_096), machine(ledger, giverBytes))
+        newTaker = { machine(VersionLedger(), 4_096) }
+        (taker, giver) = (newTaker(), machine(ledger, giverBytes))
         (facts.databaseBytes, facts.wantedCells, facts.allCells) = (50_000, 90, 100)
     }
 
@@ -67,10 +69,17 @@ final class CopyPair {
         settle()
     }
 
+    /// The taker begins again at the same address, with nothing.
+    func restartTaker() {
+        let now = taker.now
+        taker = newTaker()
+        taker.now = now
+    }
+
     /// Another node asks the giver for a copy, and thanks for no piece. Returns the answer.
     func askAsAnother(_ number: UInt64, resuming part: (copy: UInt64, offset: UInt64) = (0, 0)) throws -> CopyFrame? {
         let id = SessionID(.peer, 1_000 + number)
-        giver.handle(.sessionOpened(id, from: Sample.address(0)))
+        giver.handle(.sessionOpened(id, from: Sample.address(3)))
         giver.receive(id, .greeting(.init(actor: Sample.actor(3), fingerprint: .zero, buckets: [0])), isFirst: true)
         giver.receive(id, .copy(.ask(.init(shape: 5, room: 1 << 30, pieceBytes: 1_024, copy: part.copy, offset: part.offset, wants: []))))
         if giver.outputs.contains(where: { if case .copy = $0 { true } else { false } }) {

@@ -36,4 +36,21 @@ import Testing
         #expect(try opened.connection.integer("SELECT count(*) FROM t") == 11)
         withExtendedLifetime(left) {}
     }
+
+    @Test("headroom: making a copy keeps it, where commits sync and the file system gains by it", arguments: [true, false])
+    func whileCopying(commitsSync: Bool) throws {
+        let folder = try DatabaseFolder()
+        let store = try folder.makeStore()
+        try store.run("WITH s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 900) INSERT INTO t SELECT i, zeroblob(999) FROM s")
+        var options = store.options
+        options.synchronous = commitsSync ? .full : .normal
+        let source = CopySource(store.location, options)
+        var size: Int64 { CopyFile.size(folder.path + "-wal") ?? 0 }
+        _ = source.perform(.make(isFirst: true))
+        try store.run("INSERT INTO t VALUES (0, 'meanwhile')")
+        let before = size
+        guard case .made(_, false, _) = source.perform(.make(isFirst: false)) else { throw StoreError.closed }
+        let isKept = commitsSync && LogHeadroom(database: folder.path) != nil
+        #expect(size == before + (isKept ? LogHeadroom.stepBytes : 0))
+    }
 }

@@ -282,6 +282,8 @@ import Testing
         _ = source.perform(.dropMade)
         try giver.connection.execute("PRAGMA journal_size_limit = -1")
         try giver.connection.execute("PRAGMA wal_checkpoint(RESTART)")
+        guard case .made(_, false, let quiet) = source.perform(.make(isFirst: true)) else { throw StoreError.closed }
+        #expect(!quiet)
         try giver.run("DELETE FROM t WHERE id = 1")
         guard case .made(_, false, let later) = source.perform(.make(isFirst: true)) else { throw StoreError.closed }
         #expect(!later)

@@ -7,6 +7,8 @@ package final class CopySource {
     private let scale: StoreScale
     /// Bytes of a write-ahead log that is not held back any longer than must be: the agent warns of one so long.
     private let longLog: Int64
+    /// Commits that do not sync gain nothing by headroom.
+    private let commitsSync: Bool
     private var spool: CopySpool?
     /// While the copy is not whole.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
@@ -19,6 +21,7 @@ package final class CopySource {
         self.location = location
         scale = options.scale
         longLog = 4 * options.logBytes
+        commitsSync = options.synchronous == .full
     }
 
     deinit { endMaking() }
@@ -73,7 +76,7 @@ package final class CopySource {
                 Self.end(reader)
                 throw error
             }
-            if case .file(let path) = location { headroom = LogHeadroom(database: path) }
+            if commitsSync, case .file(let path) = location { headroom = LogHeadroom(database: path) }
         }
         guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
@@ -82,8 +85,11 @@ package final class CopySource {
         return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: logBytes > longLog)
     }
 
-    /// Not the size of its file, which stays large for a while after a bulk load.
-    private var heldLogBytes: Int64 { making.flatMap { LogIndex($0.reader.connection)?.bytes } ?? 0 }
+    /// Not the size of its file, which stays large for a while after a bulk load; and none of a log that is all checkpointed.
+    private var heldLogBytes: Int64 {
+        guard let making, let index = LogIndex(making.reader.connection), index.moved != index.frames else { return 0 }
+        return index.bytes
+    }
 
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
         try clocks.checkPlainForCopy()

@@ -19,6 +19,9 @@ extension Store {
         try verifier.run()
         return verifier.violations
     }
+
+    /// Rows that were written since the store was opened, of its own tables too.
+    package var writtenRows: Int64 { connection.writtenRows }
 }
 
 /// What a store was like when it was verified: equal as long as nobody has written anything since, the store or another program.

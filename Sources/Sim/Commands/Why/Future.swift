@@ -23,8 +23,9 @@ struct FailingRun {
 }
 
 extension Simulation {
-    /// Bytes of traffic that take as long to simulate as an event, and events that take as long as starting a node.
+    /// Bytes of traffic and written rows that take as long to simulate as an event, and events that take as long as starting a node.
     private static let bytesOfEvent: UInt64 = 200
+    private static let rowsOfEvent = 2
     private static let eventsOfStart = 200
 
     /// Takes the next entry out of the heap and lets its time come; nil at the end of the run.
@@ -43,6 +44,9 @@ extension Simulation {
 
     /// What a run has cost after so many entries of the heap, in the unit of `WhyCommand.budget`.
     func work(steps: Int) -> Int { steps + Int(referee.metrics.deliveredBytes / Self.bytesOfEvent) + Self.eventsOfStart * hosts.count }
+
+    /// What the stores of the running processes have written, in the same unit. It is spent, but no run is refused for it.
+    var workOfStores: Int { hosts.reduce(0) { $0 + Int($1.process?.store?.writtenRows ?? 0) } / Self.rowsOfEvent }
 
     /// The checks that fail, once the heap has nothing more for this run.
     func failuresAtEnd() -> [SimulationReport.CheckResult] {
@@ -98,22 +102,28 @@ struct Future: Hashable {
     /// - Parameter simulation: the run after `steps`, which is used up.
     func outcome(from simulation: Simulation) -> Outcome {
         var done = steps
+        let stored = simulation.workOfStores
+        func spent() -> Int { simulation.work(steps: done) + max(0, simulation.workOfStores - stored) }
         if kind == .shaken { simulation.network.reseed(Random(seed: number)) }
         if kind == .omitting || kind == .shaken { done += goOn(with: simulation) }
-        if kind != .same { simulation.branch(number) }
+        if kind != .same {
+            simulation.branch(number)
+            // Not before: on a simulated disk, even a look draws.
+            simulation.referee.checks.watchOnly(check)
+        }
         if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
         var calm = kind == .same || kind == .open ? nil : Calm(simulation)
         while let happening = simulation.nextHappening() {
             if calm?.admits(happening, in: simulation) != false { simulation.process(happening) }
             done += 1
             guard done % Self.stride == 0 else { continue }
-            let work = simulation.work(steps: done)
+            let work = spent()
             if work > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
                 return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
             }
         }
-        return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.detail, work: simulation.work(steps: done))
+        return Outcome(objection: simulation.failuresAtEnd().first { $0.name == check }?.detail, work: spent())
     }
 
     /// The verdict that the check holds for good; not where another one has the same name.

@@ -18,7 +18,8 @@ package struct WhyCommand {
     package var mutant: Mutant?
     /// A part of the name of the check to explain; nil: the first that fails.
     package var check: String?
-    /// Simulated work after which no more futures are begun: one for each event, and for 200 bytes that are delivered.
+    /// Simulated work after which no more futures are begun: one for each event, for 200 bytes that are delivered, and for two rows
+    /// that a future writes.
     package var budget = Self.defaultBudget
     /// Changes how long it takes, and nothing else.
     package var jobs = 1

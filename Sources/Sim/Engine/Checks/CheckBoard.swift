@@ -21,6 +21,7 @@ package struct CheckBoard {
         var doubt: String?
         /// The last reason why it does not hold yet.
         var reason = "it was never looked at"
+        var isWatched = true
     }
 
     package struct Verdict {
@@ -151,9 +152,14 @@ package struct CheckBoard {
     /// Whether some check asks for the invariant and still stands.
     package func watches(_ invariant: Check.Invariant) -> Bool {
         entries.contains { entry in
-            if case .always(invariant) = entry.check { return entry.verdict == nil }
+            if case .always(invariant) = entry.check { return entry.verdict == nil && entry.isWatched }
             return false
         }
+    }
+
+    /// Saves the looks for all invariants but the one of this name. What is said of the others afterwards means nothing.
+    package mutating func watchOnly(_ name: String) {
+        for index in entries.indices { entries[index].isWatched = entries[index].name == name }
     }
 
     // MARK: Eventually

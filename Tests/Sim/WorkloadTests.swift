@@ -50,6 +50,15 @@ import Testing
         return result
     }
 
+    @Test("workload in turn: no node writes again before all have, and other kinds refuse it")
+    func inTurn() throws {
+        let text = "kind = \"upsert\"\nrate = \"20/s\"\nin_turn = true"
+        let (scenario, nodes) = (try Self.scenario(text), try plan(text).map(\.transaction.node))
+        #expect(nodes.count > 100 && nodes == nodes.indices.map { $0 % scenario.topology.nodes })
+        #expect(try Scenario.parse(scenario.canonical, file: "canonical.toml").workloads[0].isInTurn)
+        #expect(throws: ScenarioError.self) { try Self.scenario("kind = \"hot\"\nrate = \"20/s\"\nin_turn = true") }
+    }
+
     @Test("workload hot: two to four different nodes write one row in one instant")
     func hot() throws {
         let transactions = try plan("kind = \"hot\"\nrate = \"50/s\"")

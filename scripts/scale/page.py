@@ -52,6 +52,10 @@ class Sweep:
                 self.all[nodes, way] = Run(scenario, (f"topology.nodes={nodes}", *self.SHORT_CUTS, *settings), needs)
         self.runs = [run for (nodes, _), run in self.all.items() if nodes <= largest]
 
+    @classmethod
+    def last_node_maximum(cls, nodes: int) -> int:
+        return next(milliseconds for most, milliseconds in cls.LAST_NODE_MAXIMUM if nodes <= most)
+
     @staticmethod
     def bytes_of_write(nodes: int, result: Result) -> float:
         sent = result.metric("broadcast.bytes_sent") + result.metric("sync.bytes_sent")
@@ -118,11 +122,68 @@ class Sweep:
             name, slowest = f"{way}, {nodes:,} nodes", result.metric("coverage.p99_ms")
             if result.metric("coverage.count") != result.metric("transactions.acknowledged"):
                 found.append(f"{name}: not every write reached all")
-            if slowest > (bound := next(ms for most, ms in self.LAST_NODE_MAXIMUM if nodes <= most)):
+            if slowest > (bound := self.last_node_maximum(nodes)):
                 found.append(f"{name}: the last node has a write after {slowest:.0f} ms (p99), not within {bound}")
             # Below the size at which the regional trees begin, the ring sends every chunk twice.
             if nodes >= 30 and (payloads := 1 + result.metric("broadcast.rmr")) > self.PAYLOADS_MAXIMUM[way]:
                 found.append(f"{name}: {payloads:.2f} payloads a node, not at most {self.PAYLOADS_MAXIMUM[way]}")
+        return found
+
+
+class Strain:
+    """The default broadcast at the sizes that have a goal: with a write of every node, and with loss and crashes."""
+
+    SIZES = (30, 100, 2_000, 10_000)
+    FAULTS = "scenarios/scale/last-node-faults.toml"
+    FAULTS_MAXIMUM = 400
+    EVERY, SPOILT = "every node writes", "2 % loss, 2 % just crashed"
+
+    def __init__(self, sweep: Sweep) -> None:
+        self.simulator = sweep.simulator
+        self.all: dict[tuple[str, int], Run] = {}
+        sizes = [nodes for nodes in self.SIZES if nodes <= sweep.largest]
+        for nodes in sizes:
+            usual, settings = Needs.guessed(nodes), (f"topology.nodes={nodes}", *Sweep.SHORT_CUTS)
+            # Writes come at random times for ten seconds: a tenth more than there are nodes.
+            turns = ("workload.0.in_turn=true", f"workload.0.rate={max(20, nodes // 9)}/s")
+            self.all[self.EVERY, nodes] = Run(sweep.scenario, settings + turns, Needs(usual.gibibytes * 1.7, usual.minutes * 5))
+            self.all[self.SPOILT, nodes] = Run(self.FAULTS, settings, usual)
+        self.runs = list(self.all.values())
+
+    def _results(self) -> dict[tuple[str, int], Result]:
+        return {key: result for key, run in sorted(self.all.items()) if (result := self.simulator.result(run))}
+
+    def _bound(self, case: str, nodes: int) -> int:
+        return self.FAULTS_MAXIMUM if case == self.SPOILT else Sweep.last_node_maximum(nodes)
+
+    def text(self) -> list[str]:
+        results = self._results()
+        rows = [
+            [
+                case, f"{nodes:,}", percentiles(result, "coverage"), str(self._bound(case, nodes)),
+                f"{result.metric('coverage.count'):,.0f} of {result.metric('transactions.acknowledged'):,.0f}",
+                f"{1 + result.metric('broadcast.rmr'):.2f}",
+            ]
+            for (case, nodes), result in results.items()
+        ]
+        return [
+            "## Every node a source, and loss and crashes", "",
+            "```sh", *{case: str(run) for (case, _), run in self.all.items()}.values(), "```", "",
+            *table(["", "nodes", "last node, p50 / p99 ms", "p99 at most", "writes that reached all", "payloads a node"], rows),
+            *(f"- {key[0]}, {key[1]:,} nodes: {self.simulator.why_missing(run)}." for key, run in self.all.items() if key not in results),
+            "",
+        ]
+
+    def failures(self) -> list[str]:
+        found = []
+        for (case, nodes), result in self._results().items():
+            name, slowest, writes = f"{case}, {nodes:,} nodes", result.metric("coverage.p99_ms"), result.metric("transactions.acknowledged")
+            if result.metric("coverage.count") != writes:
+                found.append(f"{name}: not every write reached all")
+            if case == self.EVERY and writes < nodes:
+                found.append(f"{name}: only {writes:.0f} have written")
+            if slowest > self._bound(case, nodes):
+                found.append(f"{name}: the last node has a write after {slowest:.0f} ms (p99), not within {self._bound(case, nodes)}")
         return found
 
 

@@ -109,6 +109,7 @@ private struct Canonical {
         if let query = workload.query { line("query", quoted: query) }
         if workload.confirmations > 0 { line("confirm", workload.confirmations) }
         if workload.isPreloaded { line("preloaded", raw: "true") }
+        if workload.isInTurn { line("in_turn", raw: "true") }
     }
 
     private mutating func append(_ keys: Workload.Keys) {

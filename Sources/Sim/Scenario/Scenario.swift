@@ -133,6 +133,8 @@ public struct Workload: Hashable, Sendable {
     package var shape = 0
     /// Every service is registered before the run begins, and all nodes know.
     package var isPreloaded = false
+    /// The nodes of `at` write one after the other, and are not drawn.
+    package var isInTurn = false
     /// Of kind `sql`, for which `Kind` has no case: `kind` is `upsert` then, `table` is empty, and neither they nor `shape` mean anything.
     package var own: OwnWorkload?
 

@@ -7,6 +7,7 @@ extension ScenarioReader {
 
     private static let workloadKeys = [
         "kind", "table", "rate", "every", "keys", "at", "from", "to", "rows", "row", "columns", "schema", "query", "confirm", "preloaded",
+        "in_turn",
     ]
 
     func readWorkloads() throws(ScenarioError) -> [Workload] {
@@ -31,7 +32,7 @@ extension ScenarioReader {
                 columns: try table.choice("columns", Workload.Columns.self) ?? .all,
                 schema: try table.string("schema"), query: try table.string("query"),
                 confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false,
-                own: own)
+                isInTurn: try table.boolean("in_turn") ?? false, own: own)
             guard workload.rowBytes <= 1_048_576 else { throw table.error("row", "a row may have at most 1MiB") }
             guard workload.rows * workload.rowBytes <= 268_435_456 else {
                 throw table.error("rows", "a transaction may have at most 256MiB: \(workload.rows) rows of \(workload.rowBytes) bytes")
@@ -63,6 +64,9 @@ extension ScenarioReader {
         }
         if ![.upsert, .delete].contains(kind), workload.schema != nil {
             throw table.error("schema", "only workloads of kind upsert and delete have a schema")
+        }
+        if ![.upsert, .delete].contains(kind), workload.isInTurn {
+            throw table.error("in_turn", "only workloads of kind upsert and delete write in turn")
         }
         if kind != .subscribe, workload.query != nil { throw table.error("query", "only a workload of kind subscribe follows a query") }
         if kind == .subscribe, workload.confirmations > 0 { throw table.error("confirm", "a workload of kind subscribe writes nothing") }

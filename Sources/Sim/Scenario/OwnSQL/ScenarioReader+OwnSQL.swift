@@ -8,7 +8,7 @@ extension ScenarioReader {
     static let ownWorkloadKeys = ["sql", "read", "think", "once"]
 
     func readOwnWorkload(_ table: TableReader) throws(ScenarioError) -> OwnWorkload {
-        for key in ["table", "rows", "row", "columns", "schema", "query", "preloaded"] where table[key] != nil {
+        for key in ["table", "rows", "row", "columns", "schema", "query", "preloaded", "in_turn"] where table[key] != nil {
             throw table.error(key, "a workload of kind sql has no \(key): its statements stand in sql, and a query before them in read")
         }
         let isOnce = table["once"] != nil

@@ -92,6 +92,7 @@ struct PlainScript: WorkloadScript {
     private let writer: TableWriter
     private let nodes: [Int]
     private var keys: KeyChooser
+    private var turn = 0
 
     init(_ workload: Workload, _ writer: TableWriter, nodes: [Int]) {
         self.workload = workload
@@ -101,7 +102,8 @@ struct PlainScript: WorkloadScript {
     }
 
     mutating func next(number: inout UInt64, using random: inout Random) -> PlannedTransaction {
-        var transaction = PlannedTransaction(node: nodes[random.below(nodes.count)])
+        var transaction = PlannedTransaction(node: nodes[workload.isInTurn ? turn : random.below(nodes.count)])
+        turn = (turn + 1) % nodes.count
         for _ in 0..<workload.rows {
             number += 1
             let key = keys.choose(using: &random)

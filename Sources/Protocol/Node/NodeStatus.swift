@@ -29,9 +29,10 @@ extension Node {
     /// True when this node has, or has had since it started, everything that its peers knew at some moment since then, written and to be
     /// read.
     public var isLevel: Bool {
-        let others = membership.members.count - 1
-        return others > 0 && sync.levelPeers.count >= min(others, Sync.levelPeersWanted) && !sync.keepsBack && !intake.hasGroups
-            && !sync.taker.excludesVersions && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
+        if desk.isLevel { return true }
+        return !sync.keepsBack && !intake.hasGroups && !sync.taker.excludesVersions
+            && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
+            && sync.levelPeers.suffice(among: membership.members, ledger, hasDifferences: !sync.book.differences.isEmpty)
     }
 
     /// What tells missing versions from numbers that were never given out.

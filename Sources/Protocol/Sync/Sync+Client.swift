@@ -102,6 +102,9 @@ extension Sync {
             own[index].isCostly = bytes > Self.cheapState
         }
         own[index].isFarBehind = needs.versions > configuration.rangeVersions
+        if !needs.isEmpty {
+            levelPeers.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger)
+        }
         if !needs.isEmpty, !own[index].isFarBehind {
             own[index].notBefore = now + configuration.graceTime
             outputs.append(.schedule(.request(own[index].id), at: own[index].notBefore))
@@ -254,7 +257,7 @@ extension Sync {
     mutating func storeFailed(now: Instant, into outputs: inout [Output]) {
         for session in own where session.isActive { reset(session.id, now: now, into: &outputs) }
         // Whatever it was found to have together with others may have been lost just now.
-        levelPeers = []
+        levelPeers.forget()
     }
 
     mutating func finish(at index: Int, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {

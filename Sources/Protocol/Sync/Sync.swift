@@ -98,8 +98,7 @@ public struct Sync: ~Copyable {
     var released: [ActorID: IntervalSet] = [:]
     /// Nothing was known at the start, and no peer has told yet what there is.
     var isNewcomer: Bool
-    /// Peers that had nothing at some moment since the start that this node had not, or will not have once `landing` is over.
-    var levelPeers: [ActorID] = []
+    var levelPeers = LevelPeers()
     var nextNumber: UInt64 = 0
     private var round: Round
     /// Peers that are left alone for a while: they were full, or a session with them broke.
@@ -227,11 +226,8 @@ public struct Sync: ~Copyable {
     /// A peer has nothing that this node lacks.
     mutating func isLevel(with peer: ActorID) {
         isNewcomer = false
-        if levelPeers.count < Self.levelPeersWanted, !levelPeers.contains(peer) { levelPeers.append(peer) }
+        levelPeers.add(peer)
     }
-
-    /// So many peers stand for the cluster.
-    static let levelPeersWanted = 3
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
         if round.newcomer == peer { round.newcomer = nil }

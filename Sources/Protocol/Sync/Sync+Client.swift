@@ -17,6 +17,7 @@ extension Sync {
         case (.greeting, .refusal(let refusal)), (.learning, .refusal(let refusal)), (.requesting, .refusal(let refusal)),
             (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)):
             outputs.append(.measure(.syncRefused(by: own[index].server.actor)))
+            levelPeers.refusedAt = now
             // A server that names a wild time is not left alone for ever.
             let rest = min(max(refusal.retryAfter, .milliseconds(1)), configuration.maximumInterval * 2)
             finish(at: index, restFor: rest, now: now, into: &outputs)
@@ -103,7 +104,7 @@ extension Sync {
         }
         own[index].isFarBehind = needs.versions > configuration.rangeVersions
         if !needs.isEmpty {
-            levelPeers.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger)
+            levelPeers.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger, now: now)
         }
         if !needs.isEmpty, !own[index].isFarBehind {
             own[index].notBefore = now + configuration.graceTime

@@ -98,7 +98,7 @@ public struct Sync: ~Copyable {
     var released: [ActorID: IntervalSet] = [:]
     /// Nothing was known at the start, and no peer has told yet what there is.
     var isNewcomer: Bool
-    var levelPeers = LevelPeers()
+    var levelPeers: LevelPeers
     var nextNumber: UInt64 = 0
     private var round: Round
     /// Peers that are left alone for a while: they were full, or a session with them broke.
@@ -132,6 +132,7 @@ public struct Sync: ~Copyable {
         catchUp = CatchUp(limits: configuration.limits)
         audit = Audit(interval: configuration.sync.auditInterval)
         isNewcomer = fingerprint == .zero
+        levelPeers = LevelPeers(isNew: isNewcomer)
         round = Round(pause: configuration.sync.sane.minimumInterval)
     }
 
@@ -250,6 +251,7 @@ public struct Sync: ~Copyable {
         round.next = nil
         book.prune(members: context.members)
         restUntil.removeAll { $0.until <= now }
+        levelPeers.age(to: now, sessions: own)
         if copies {
             tendTaking(now: now, into: &outputs)
             tendGiving(now: now, into: &outputs)

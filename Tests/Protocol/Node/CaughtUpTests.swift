@@ -41,4 +41,40 @@ import Testing
 
     @Test("caught up: many that are new at once do not take each other for the cluster (seed, as others)", arguments: 1...4, [false, true])
     func newcomers(seed: UInt64, asOthers: Bool) { expectLevelOnlyWithAll(rebuilt(6, seed: seed, asOthers: asOthers)) }
+
+    @Test("caught up: nor do they when one of them writes at once (seed)", arguments: 1...4)
+    func writingNewcomer(seed: UInt64) {
+        let cluster = rebuilt(6, seed: seed, asOthers: false)
+        cluster.run(for: .milliseconds(300))
+        cluster.transact(1)
+        expectLevelOnlyWithAll(cluster)
+    }
+
+    @Test("caught up: two members of an empty cluster that hear of each other only through others do not wait for ever")
+    func outOfReach() {
+        let cluster = TestCluster(6)
+        cluster.filter = { number, effect in
+            switch effect {
+            case .sendDatagram(let address, _), .sendMessage(let address, _), .openSession(_, let address):
+                !(number == 4 && address == Sample.address(5) || number == 5 && address == Sample.address(4))
+            default: true
+            }
+        }
+        #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined && $0.members.allSatisfy { $0.node.isLevel } } != nil)
+    }
+
+    @Test("caught up: versions that a peer has told of hold a node back while that peer is asked, and no longer")
+    func lapsedLead() {
+        let cluster = TestCluster(5)
+        #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined } != nil)
+        let (members, ledger) = (cluster.members[0].node.membership.members, VersionLedger())
+        var peers = LevelPeers(isNew: false)
+        for number in 1...3 { peers.add(Sample.actor(number)) }
+        #expect(peers.suffice(among: members, ledger, hasDifferences: false))
+        for asked in [Instant.zero, .zero + .seconds(20)] { peers.isBehind(Sample.actor(4), lacking: 1, isFar: false, ledger, now: asked) }
+        peers.age(to: .zero + LevelPeers.patience, sessions: [])
+        #expect(!peers.suffice(among: members, ledger, hasDifferences: false))
+        peers.age(to: .zero + .seconds(20) + LevelPeers.patience, sessions: [])
+        #expect(peers.suffice(among: members, ledger, hasDifferences: false))
+    }
 }

@@ -118,7 +118,8 @@ struct Future: Hashable {
             done += 1
             guard done % Self.stride == 0 else { continue }
             let work = spent()
-            if work > workMaximum { return Outcome(work: work, isGivenUp: true) }
+            // A run is refused by this measure, so its rehearsal must go as far.
+            if (kind == .same ? simulation.work(steps: done) : work) > workMaximum { return Outcome(work: work, isGivenUp: true) }
             if let verdict = simulation.settledChecks.first(where: { $0.name == check && !$0.valid }) ?? held(in: simulation) {
                 return Outcome(objection: verdict.valid ? nil : verdict.detail, work: work)
             }

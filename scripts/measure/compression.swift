@@ -28,36 +28,69 @@ func report(_ what: String, raw: [[UInt8]], sent: [[UInt8]], _ times: String...)
     print("| \(([what] + sizes + times).joined(separator: " | ")) |")
 }
 
-print("| hosts | ids | rows travel | bytes a row | sent | times fewer | µs to compress | µs to read |")
-print("|---:|---|---|---:|---:|---:|---:|---:|")
-for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, true)] {
-    var rows = DiscoveryRows(hosts: hosts, hasRandomIDs: hasRandomIDs)
-    let samples = (0..<CompressionLimits.samples).map { _ in Array(rows.message().dropFirst(Envelope.overhead)) }
-    let dictionary = DictionaryTraining(samples: samples, actors: rows.actors, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
-    let format = CompressedFormat(cluster: 0, level: level)
-    let title = "\(hosts) | \(hasRandomIDs ? "random" : "name and port")"
+/// The same chunk as the regional trees carry it among so many hosts: each gateway, and one in eight of the others, has a duty.
+func routed(_ message: [UInt8], among actors: [ActorID], number: Int, using random: inout Random) throws -> [UInt8] {
+    var reader = ByteReader(message.dropFirst(Envelope.overhead + 1))
+    let (regions, place) = (8, random.below(actors.count))
+    var head = RoutedHead(route: ChunkRoute(tree: random.below(2) == 0 ? .first : .second, duty: .none), ticket: nil, count: 1)
+    if place < regions {
+        head.route.duty = .region(actors[place].high)
+    } else if actors.count > 16 * regions, place % 8 == 0 {
+        head.route.duty = .span(ChunkRoute.Span(start: actors[place - 8], end: actors[place]))
+    }
+    if head.route.duty != .none {
+        let sender = Address(ipv4: 0x0A00_0000 + UInt32(random.below(actors.count)), port: 8_787)
+        head.ticket = Ticket(address: sender, number: UInt64(86_400_000_000 + number * 100_000 + random.below(100_000)))
+    }
+    let chunk = try reader.readBytes()
+    var writer = Envelope(cluster: 0, kind: .broadcast).writer()
+    writer.write(8 as UInt8)
+    writer.writeRecord { record in
+        head.write(to: &record)
+        record.write(contentsOf: chunk)
+    }
+    return writer.bytes
+}
 
-    let messages = (0..<rowCount).map { _ in rows.message() }
+func measure(_ what: String, _ all: [[UInt8]], actors: [ActorID], in format: CompressedFormat) throws {
+    let samples = all.dropLast(rowCount).map { Array($0.dropFirst(Envelope.overhead)) }
+    let dictionary = DictionaryTraining(samples: samples, actors: actors, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
+    let messages = Array(all.suffix(rowCount))
     var (sent, read, memory) = ([[UInt8]](), [[UInt8]](), CompressedMessages())
-    var writing = time {
+    let writing = time {
         sent = messages.map { message in
             memory.removeAll()
             return memory.compress(message, with: dictionary, packing: true, in: format)
         }
     }
-    var reading = try time { read = try sent.map { try format.decompress($0, limit: .max) { _ in dictionary } ?? [] } }
+    let reading = try time { read = try sent.map { try format.decompress($0, limit: .max) { _ in dictionary } ?? [] } }
     precondition(read == messages)
-    report("\(title) | one a message", raw: messages, sent: sent, writing, reading)
+    report(what, raw: messages, sent: sent, writing, reading)
+}
 
+print("| hosts | ids | rows travel | bytes a row | sent | times fewer | µs to compress | µs to read |")
+print("|---:|---|---|---:|---:|---:|---:|---:|")
+for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, true)] {
+    var rows = DiscoveryRows(hosts: hosts, hasRandomIDs: hasRandomIDs)
+    var random = Random(seed: 1)
+    let (format, actors) = (CompressedFormat(cluster: 0, level: level), rows.actors)
+    let title = "\(hosts) | \(hasRandomIDs ? "random" : "name and port")"
+
+    let messages = (0..<CompressionLimits.samples + rowCount).map { _ in rows.message() }
+    try measure("\(title) | one a message", messages, actors: actors, in: format)
+    let withRoutes = try messages.enumerated().map { try routed($1, among: actors, number: $0, using: &random) }
+    try measure("\(title) | the same, with routes", withRoutes, actors: actors, in: format)
+
+    var (sent, read) = ([[UInt8]](), [[UInt8]]())
     let answers = (0..<rowCount / rowsPerWrite).map { _ in rows.answer(rows: rowsPerWrite) }
-    writing = time {
+    let writing = time {
         sent = answers.map { answer in
             var pieces: [UInt8] = []
             format.writePieces(of: answer[...], packing: true, to: &pieces)
             return pieces
         }
     }
-    reading = try time {
+    let reading = try time {
         read = try sent.map { bytes in
             var (rest, answer) = (bytes[...], [UInt8]())
             while let piece = try format.readPiece(from: &rest) { answer += piece }

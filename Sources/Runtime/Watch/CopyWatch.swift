@@ -14,9 +14,10 @@ struct CopyWatch {
     mutating func hear(_ news: CopyNews, now: Instant, _ logger: Logger) {
         switch news {
         case .begun(let giver, let offset, let databaseBytes):
-            if offset == 0, let progress {
+            if offset == 0, let progress, progress.bytes > 0 {
+                let reason = progress.giver == giver ? "its giver has it no more" : "another member gives one"
                 logger.warning(
-                    "what had come of the copy is dropped: its giver has it no more",
+                    "what had come of the copy is dropped: \(reason)",
                     metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)"])
             }
             (progress, toldAt) = (IncomingCopy(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)

@@ -125,6 +125,32 @@ import Testing
         #expect(impatient.metric("network.messages_lost") ?? 0 > 0)
     }
 
+    @Test("transport: between cold machines a datagram waits for a handshake, unless they have just talked or keep their connection")
+    func cold() throws {
+        let text = """
+            format = 1
+            name = "cold"
+            about = "Only the connections are looked at."
+            run.duration = "10s"
+            topology.nodes = 2
+            link = [{ latency = "10ms" }]
+            check = [{ always = "no-acked-write-lost" }]
+            """
+        let scenario = try Scenario.parse(text, file: "cold.toml")
+        let simulation = Simulation(scenario: scenario, seed: 1)
+        let (one, other) = (simulation.hosts[0], simulation.hosts[1])
+        var (network, connections) = (Network(scenario: scenario, random: Random(seed: 1)), ColdConnections())
+        func wait(at seconds: Int) -> Duration? {
+            let now = Instant.zero + .seconds(seconds)
+            return connections.departure(from: one, to: other, now: now, over: &network).map { $0 - now }
+        }
+        #expect([0, 20, 40, 70].map(wait) == [.milliseconds(20), .zero, .zero, .milliseconds(20)])
+        connections.keep(between: other, and: one)
+        #expect(wait(at: 1_000) == .zero)
+        other.life += 1
+        #expect([1_001, 1_002, 2_000].map(wait) == [nil, .milliseconds(20), .milliseconds(20)])
+    }
+
     @Test("transport: a restarted process breaks the connections of the one before it")
     func restart() throws {
         let report = try run("[[fault]]\nid = \"crash\"\nkind = \"crash\"\nselect = \"node:1\"\nat = \"6s\"\nfor = \"1s\"\n")

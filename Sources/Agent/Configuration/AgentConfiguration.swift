@@ -137,6 +137,8 @@ public struct AgentConfiguration: Sendable {
         /// The name that other nodes are told, at most `MemberAttributes.textLimit` bytes; nil: that of the system.
         public var hostName: String?
         public var idleTimeout = QUICConfiguration.usualIdleTimeout
+        /// Connections that are kept while nothing is sent; those of broadcast are kept beyond it.
+        public var idleConnections = QUICConfiguration.usualIdleConnections
         /// Bytes of a UDP payload, fixed; nil: found out.
         public var maximumMTU: Int?
         public var disableSegmentationOffload = false

@@ -234,6 +234,12 @@ public enum Settings {
             new.gossip.idleTimeout = .seconds(seconds == 0 ? 86_400 : seconds)
         },
         Setting(
+            "gossip.idle_connections", ours: true, "2048",
+            "[connections that are kept](quic.md#large-clusters) while nothing is sent, 0 to 40000; those of broadcast always are"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let count = try reader.integer(key, in: 0...40_000) { new.gossip.idleConnections = Int(count) }
+        },
+        Setting(
             "gossip.max_mtu", "1400", fallback: "found out", "bytes of a UDP payload, 1200 to 65000"
         ) { (reader, key, new) throws(ConfigurationError) in
             new.gossip.maximumMTU = try reader.integer(key, nearestIn: 1_200...65_000, least: 1_200, &new.warnings).map { Int($0) }

@@ -38,6 +38,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.troubles = configuration.troubles
     runtime.quic.source = configuration.gossip.source
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
+    runtime.quic.idleConnections = configuration.gossip.idleConnections
     runtime.quic.maximumMTU = configuration.gossip.maximumMTU
     runtime.quic.disableSegmentationOffload = configuration.gossip.disableSegmentationOffload
     runtime.compression = configuration.gossip.compression

@@ -94,7 +94,7 @@ struct AgentFiles: Sendable {
             external_addr = \(TOMLText.quote(addresses.advertised(node).description))
             bootstrap = [\(bootstrap)]
             cluster_id = 1\(region)
-            idle_timeout_secs = \(max(1, machine.idleTimeout.components.seconds))
+            idle_timeout_secs = \(max(1, machine.idleTimeout.components.seconds))\(machine.isCold ? "\nidle_connections = 0" : "")
 
             \(certificates.configuration(node))
             """, to: configuration(node))

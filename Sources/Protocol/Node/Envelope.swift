@@ -39,6 +39,11 @@ public struct Envelope: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Whether a message that a node wants sent is one of broadcast.
+    package static func isBroadcast(_ message: [UInt8]) -> Bool {
+        message.count >= overhead && message[overhead - 1] == MessageKind.broadcast.rawValue
+    }
+
     /// Reads an envelope; `reader` then stands at the body. Throws when bytes are missing or the wire version is not ours.
     public static func read(from reader: inout ByteReader) throws(MalformedInput) -> Envelope {
         let version = try reader.readByte()

@@ -303,7 +303,9 @@ final class NodeDriver: @unchecked Sendable {
     private func perform(_ effect: Effect, now: Instant) {
         switch effect {
         case .sendDatagram(let address, let bytes): running?.transport.sendDatagram(to: address, bytes)
-        case .sendMessage(let address, let bytes): compression?.send(bytes, to: address, now: now)
+        case .sendMessage(let address, let bytes):
+            compression?.send(bytes, to: address, now: now)
+            if Envelope.isBroadcast(bytes) { running?.transport.keepConnection(to: address, now: now) }
         case .openSession(let session, let address):
             compression?.opened(session, with: address)
             running?.transport.openSession(session, to: address)

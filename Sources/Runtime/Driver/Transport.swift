@@ -18,6 +18,8 @@ protocol Transport: AnyObject, Sendable {
     func writeSession(_ session: SessionID, _ bytes: [UInt8])
     func finishSession(_ session: SessionID)
     func resetSession(_ session: SessionID)
+    /// What is sent to this address from now on, until it is told lost, is not to wait for a handshake.
+    func keepConnection(to address: Address, now: Instant)
     /// Closes every connection; new ones are made when they are wanted.
     func closeConnections()
     /// The member at this address does not answer: a connection to it that has fallen silent is closed.

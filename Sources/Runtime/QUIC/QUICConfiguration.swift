@@ -99,6 +99,11 @@ public struct QUICConfiguration: Hashable, Sendable {
     public var halfOpenBeforeRetry = 64
     /// Connections of this endpoint, in both roles.
     public var connections = 40_000
+    /// A connection that is made while there are so many is not kept alive by this end, unless it has sessions or broadcast uses it.
+    public var idleConnections = Self.usualIdleConnections
+    public static let usualIdleConnections = 2_048
+    /// How long after broadcast has used it last.
+    var keepTime = Duration.seconds(3_600)
     /// How long `shutdown()` waits for what is queued to be acknowledged before it closes the connections.
     public var drainTimeout: Duration = .milliseconds(500)
 

@@ -53,7 +53,7 @@ extension QUICConnection {
         guard silence?.isProbeDue == true else { return body() }
         // The library adds a PING to what calls for no acknowledgement when the keep-alive is over.
         ngtcp2_conn_set_keep_alive_timeout(handle, 1)
-        defer { setKeepAlive(isKeptAlive) }
+        defer { setKeepAliveTimeout() }
         let written = body()
         if written > 0 { silence?.isProbeDue = false }
         return written

@@ -56,6 +56,7 @@ extension QUICConnection {
     /// Writes what there is to write and what pacing, congestion and the peer's windows allow. Zero, or the library's error.
     func write(now: Instant) -> CInt {
         if hasCompleted { feed() }
+        weighKeepAlive(now: now)
         // First byte, destination ID, packet number and authentication tag; then type and length of the frame.
         largestDatagram =
             min(

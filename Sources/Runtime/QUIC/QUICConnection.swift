@@ -62,7 +62,7 @@ final class QUICConnection {
     var care = Care()
     /// Of a peer that has not acknowledged yet what was sent last.
     var silence: Silence?
-    private(set) var isKeptAlive = false
+    var keeping = Keeping()
 
     var isUsable: Bool { hasCompleted && phase != .ended }
 
@@ -220,16 +220,6 @@ final class QUICConnection {
 
     func handshakeConfirmed() { hasConfirmed = true }
 
-    /// Keep-alives at half of the shorter idle timeout of the two ends, or none.
-    func setKeepAlive(_ wanted: Bool) {
-        isKeptAlive = wanted
-        var idle = UInt64(endpoint.configuration.idleTimeout.nanoseconds)
-        if let theirs = ngtcp2_conn_get_remote_transport_params(handle)?.pointee.max_idle_timeout, theirs > 0 {
-            idle = min(idle, theirs)
-        }
-        ngtcp2_conn_set_keep_alive_timeout(handle, wanted ? max(idle / 2, 1_000_000) : 0)
-    }
-
     // MARK: reading and time
 
     /// Hands one UDP payload to the library and returns its verdict.
@@ -254,6 +244,7 @@ final class QUICConnection {
         guard expiry != .max, phase != .ended else { return }
         var at = max(Instant(nanoseconds: Int64(clamping: expiry)), now)
         if let probeDue { at = min(at, max(probeDue, now)) }
+        if keeping.period != nil, keeping.overdueAt > now { at = min(at, keeping.overdueAt) }
         if let timer {
             if timer.at <= at { return }
             timer.deadline.cancel()

@@ -34,6 +34,8 @@ extension QUICEndpoint {
     func calledBack(_ connection: QUICConnection, _ peer: QUICPeer) {
         guard peer.callBack != nil else { return }
         peer.callBack = nil
+        // Its next call would be refused as well.
+        connection.keeping.isSurplus = false
         warn(
             of: peer.address,
             "\(peer.address) has shown only as a server that it is a member: upgrade it, or give it certificates that say it "

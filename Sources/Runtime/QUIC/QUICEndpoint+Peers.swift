@@ -74,6 +74,7 @@ extension QUICEndpoint {
         let now = Instant.now
         connection.phase = .established
         connection.establishedAt = now
+        connection.beginKeeping(now: now)
         counters.handshakesCompleted += 1
         switch connection.role {
         case .client:
@@ -108,7 +109,7 @@ extension QUICEndpoint {
     /// After a change of a peer's connections: keeps the right ones alive, and sends what waits.
     private func settle(_ peer: QUICPeer) {
         for connection in peer.connections where connection.isUsable {
-            connection.setKeepAlive(connection === peer.active || connection.sessionCount > 0)
+            connection.weighKeepAlive(now: .now)
             markDirty(connection)
         }
     }
@@ -118,7 +119,8 @@ extension QUICEndpoint {
         guard connection.phase != .ended else { return }
         let now = Instant.now
         let isUnproven = isUnproven(connection, reason)
-        describe(reason, of: connection)
+        let hasExpired = hasExpired(connection, reason)
+        if !hasExpired { describe(reason, of: connection) }
         let packet = connection.closePacket(reason, now: now)
         if let packet { send(packet, to: connection) }
         retire(connection, reason, packet: packet)
@@ -132,14 +134,16 @@ extension QUICEndpoint {
             if !connection.hasCompleted { counters.halfOpen -= 1 }
         case (.handshaking, .client): counters.handshakesFailed += 1
         case (.established, _):
-            if case .closed = reason {} else { counters.connectionsLost += 1 }
+            if case .closed = reason {} else if !hasExpired { counters.connectionsLost += 1 }
         case (.ended, _): preconditionFailure("a connection ends once")
         }
         let lostStreams = connection.abandonStreams()
         if isUnproven { callBack(connection.remote, from: connection.source) }
         guard let peer = connection.peer else { return }
         peer.remove(connection)
-        if peer.connections.isEmpty {
+        if peer.connections.isEmpty, hasExpired {
+            expired(peer)
+        } else if peer.connections.isEmpty {
             fail(peer, lifetime: before == .established ? now - connection.establishedAt : nil, now: now)
         } else {
             // Calling back was in vain; whoever is called later for another reason is judged as others are.

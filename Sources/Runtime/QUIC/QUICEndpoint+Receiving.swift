@@ -49,8 +49,10 @@ extension QUICEndpoint {
         case .open(let connection):
             // Migration is off: a connection's packets come from where it was made.
             guard connection.remote == remote, connection.path.socket === socket else { return ignore() }
+            let now = Instant.now
             connection.care.hear()
-            read(packet, by: connection)
+            connection.keeping.heardAt = now
+            read(packet, by: connection, now: now)
         case .closed(let rest):
             guard rest.remote == remote, let answer = rest.answer() else { return ignore() }
             self.answer(answer, to: remote, from: local, over: socket)
@@ -67,8 +69,8 @@ extension QUICEndpoint {
 
     private func ignore() { counters.packetsIgnored += 1 }
 
-    private func read(_ packet: UnsafeRawBufferPointer, by connection: QUICConnection) {
-        switch connection.read(packet, now: .now) {
+    private func read(_ packet: UnsafeRawBufferPointer, by connection: QUICConnection, now: Instant = .now) {
+        switch connection.read(packet, now: now) {
         case 0:
             advance(connection)
             keepIfBack(connection)

@@ -118,6 +118,7 @@ extension QUICEndpoint {
 
     /// Sees to it that what waits for a peer gets on its way: over the connection that there is, or over a new one.
     func pursue(_ peer: QUICPeer) {
+        closeExpiring(of: peer)
         if let active = peer.active {
             active.care.isInUse = true
             markDirty(active)

@@ -23,6 +23,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     static let superseded: UInt64 = 1
     static let shuttingDown: UInt64 = 0
     static let reconnecting: UInt64 = 0
+    static let unused: UInt64 = 2
 
     /// The address that the socket is bound to, with the port that the system chose.
     public let localAddress: Address

@@ -24,6 +24,8 @@ final class QUICPeer {
     /// The attempts of the last minute.
     var attempts: [Instant] = []
     var retry: Deadline?
+    /// Until then what is sent to it must not wait for a handshake.
+    var keptUntil: Instant?
     /// It called without showing that it is a member, and is called back: as a server it can show it.
     var callBack: CallBack?
 

@@ -19,7 +19,8 @@ extension Simulation {
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             return
         }
-        switch network.sendDatagram(bytes.count, from: host.index, to: to, at: clock.now, isHeard: hosts[to].isUp) {
+        let departure = departure(from: host, to: to)
+        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isHeard: hosts[to].isUp) }) ?? .lost {
         case .delivered(let arrival):
             let at = arrival + host.transportTime()
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: at)
@@ -63,6 +64,7 @@ extension Simulation {
         attempt(
             Happening.Message(
                 from: host.index, fromLife: host.life, to: to, connection: connection, epoch: connections[connection].epoch, bytes: bytes))
+        if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
     }
 
     /// Sends a message, or puts it off.
@@ -137,7 +139,9 @@ extension Simulation {
                 return .lost
             }
             if !connections[index].isEstablished { establish(index, from: host, to: peer) }
-            if let arrival = network.transfer(bytes, from: host.index, to: to, at: max(now, connections[index].readyAt)) {
+            if let departure = departure(from: host, to: to),
+                let arrival = network.transfer(bytes, from: host.index, to: to, at: max(departure, connections[index].readyAt))
+            {
                 connections[index].blockedSince = nil
                 return .arrives(arrival + host.transportTime(), life: peer.life)
             }
@@ -196,6 +200,7 @@ extension Simulation {
         connections[index].isEstablished = false
         connections[index].blockedSince = nil
         connections[index].sessions = []
+        coldConnections.lose(between: hosts[connection.left], and: hosts[connection.right])
         referee.metrics.connectionsLost += 1
         for place in connection.sessions {
             for end in 0..<2 { closeEnd(end, of: place, tell: true) }

@@ -48,6 +48,7 @@ public final class Simulation {
     var backups: [UInt64: [Int: DiskCopy]] = [:]
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
     @exclusivity(unchecked) var refusals = Refusals()
+    @exclusivity(unchecked) var coldConnections = ColdConnections()
     @exclusivity(unchecked) package var sessions = SessionTable()
     /// Seeds the cuts of session bytes.
     @exclusivity(unchecked) var cutSeed: UInt64

@@ -55,6 +55,8 @@ public struct NodeSettings: Hashable, Sendable {
         public var idleTimeout: Duration = .seconds(30)
         /// How long a connection that was never made is tried.
         public var connectTimeout: Duration = .seconds(5)
+        /// It keeps no connection that broadcast does not use, and datagrams wait for handshakes as all else does.
+        package var isCold = false
 
         public init() {}
 
@@ -102,10 +104,12 @@ struct NodeKey: Sendable {
 
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
+    private static let coldKey = "transport.cold"
 
     /// The canonical form leaves out a key that came later unless it is set, so that scenarios keep their hashes.
     func isPrinted(of settings: NodeSettings) -> Bool {
         if name == Self.conditionsKey { return settings.machine.tellsCondition }
+        if name == Self.coldKey { return settings.machine.isCold }
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
 
@@ -126,13 +130,7 @@ struct NodeKey: Sendable {
         duration("swim.announce_cap", \.membership.announceCap),
         duration("swim.join_retry_floor", \.membership.joinRetryFloor),
         duration("swim.join_retry_cap", \.membership.joinRetryCap),
-        NodeKey(name: conditionsKey, example: "true or false") { value, settings in
-            guard case .boolean(let tells) = value else { return false }
-            settings.machine.tellsCondition = tells
-            return true
-        } text: {
-            "\($0.machine.tellsCondition)"
-        },
+        flag(conditionsKey, \.machine.tellsCondition),
     ]
 
     private static let broadcastKinds: [(name: String, kind: BroadcastConfiguration.Kind, shape: BroadcastConfiguration.Shape)] = [
@@ -148,13 +146,7 @@ struct NodeKey: Sendable {
             let named = broadcastKinds.first { $0.kind == settings.broadcast.kind && $0.shape == settings.broadcast.shape }
             return "\"\(named?.name ?? "flood")\""
         },
-        NodeKey(name: "broadcast.knows_region", example: "true or false") { value, settings in
-            guard case .boolean(let knows) = value else { return false }
-            settings.machine.knowsRegion = knows
-            return true
-        } text: {
-            "\($0.machine.knowsRegion)"
-        },
+        flag("broadcast.knows_region", \.machine.knowsRegion),
         integer("broadcast.trees", \.broadcast.trees, 1...2),
         integer("broadcast.fanout", \.broadcast.fanout, 1...1_000),
         duration("broadcast.announce_interval", \.broadcast.announceInterval),
@@ -215,13 +207,7 @@ struct NodeKey: Sendable {
         } text: {
             "\"\($0.machine.synchronous.rawValue)\""
         },
-        NodeKey(name: "disk.simulated", example: "true or false") { value, settings in
-            guard case .boolean(let simulated) = value else { return false }
-            settings.machine.hasDisk = simulated
-            return true
-        } text: {
-            "\($0.machine.hasDisk)"
-        },
+        flag("disk.simulated", \.machine.hasDisk),
         duration("disk.maintenance_interval", \.machine.maintenanceInterval),
         duration("disk.tombstone_retention", \.machine.tombstones),
         duration("clock.skew", \.machine.clockSkew),
@@ -236,9 +222,20 @@ struct NodeKey: Sendable {
         durations("transport.time", \.machine.transportTime),
         duration("transport.idle_timeout", \.machine.idleTimeout),
         duration("transport.connect_timeout", \.machine.connectTimeout),
+        flag(coldKey, \.machine.isCold),
     ]
 
     private typealias Path<Setting> = WritableKeyPath<NodeSettings, Setting> & Sendable
+
+    private static func flag(_ name: String, _ path: Path<Bool>) -> NodeKey {
+        NodeKey(name: name, example: "true or false") { value, settings in
+            guard case .boolean(let isOn) = value else { return false }
+            settings[keyPath: path] = isOn
+            return true
+        } text: {
+            "\($0[keyPath: path])"
+        }
+    }
 
     private static func duration(_ name: String, _ path: Path<Duration>) -> NodeKey {
         NodeKey(name: name, example: "\"1s\"") { value, settings in

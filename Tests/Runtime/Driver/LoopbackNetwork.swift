@@ -12,6 +12,7 @@ final class LoopbackNetwork: Sendable {
         var transports: [Address: LoopbackTransport] = [:]
         var nextPort: UInt16 = 1
         var nextLink: UInt64 = 0
+        var kept: Set<Address> = []
     }
 
     private let state = Mutex(State())
@@ -29,6 +30,10 @@ final class LoopbackNetwork: Sendable {
         }
     }
 
+    /// To which somebody wants its connection kept.
+    var kept: Set<Address> { state.withLock { $0.kept } }
+
+    fileprivate func keep(_ address: Address) { state.withLock { _ = $0.kept.insert(address) } }
     fileprivate func transport(at address: Address) -> LoopbackTransport? { state.withLock { $0.transports[address] } }
     fileprivate func remove(_ address: Address) { state.withLock { $0.transports[address] = nil } }
     fileprivate func newLink() -> UInt64 {
@@ -101,6 +106,7 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
 
     /// There are none: what is sent arrives.
     func closeConnections() {}
+    func keepConnection(to address: Address, now: Instant) { network.keep(address) }
     func renewConnections(to address: Address) {}
 
     func shutdown() -> OneShot<Void> {

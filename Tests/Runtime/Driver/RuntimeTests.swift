@@ -15,6 +15,16 @@ import Testing
         }
     }
 
+    @Test("cluster: connections are kept for broadcast, and not for membership")
+    func keptConnections() async throws {
+        let (directory, network) = (try TemporaryDirectory(), LoopbackNetwork())
+        try await withCluster(of: 2, in: directory, binding: network.binding) { nodes in
+            #expect(network.kept.isEmpty)
+            try await nodes[0].write(0..<1)
+            try await eventually("the way of the write is kept") { network.kept.contains(nodes[1].gossipAddress) }
+        }
+    }
+
     @Test("cluster: a node that was away catches up, under a new generation and with its own data (3 nodes)")
     func restart() async throws {
         let directory = try TemporaryDirectory()

@@ -67,6 +67,33 @@ struct QUICMeasurement {
         }
     }
 
+    @Test("measurement: what a handshake and an idle connection cost each end (1,024 connections)")
+    func idleConnections() async throws {
+        let (security, side) = (try CertificateAuthority(), 32)
+        var peers: [TestPeer] = []
+        for number in 0..<2 * side { peers.append(try await .start(security.mutualTLS(), reaction: number < side ? [] : [.echoDatagrams])) }
+        /// For one end of one connection: bytes sent, microseconds of the processors, kilobytes of memory.
+        func spent() async throws -> SIMD3<Double> {
+            var bytes = 0.0
+            for peer in peers { bytes += Double(try await peer.counters.bytesSent) }
+            let pages = try #require(Double(String(contentsOfFile: "/proc/self/statm", encoding: .utf8).split(separator: " ")[1]))
+            return SIMD3(bytes, Double(clock()), pages * Double(getpagesize()) / 1_000) / Double(2 * side * side)
+        }
+        try await withPeers(peers) {
+            let (start, targets) = (try await spent(), peers[side...].map(\.address))
+            for peer in peers[..<side] {
+                try await peer.on { for target in targets { $0.sendDatagram(to: target, pattern(70)) } }
+                try await expectSoon("all answer") { peer.recorder.state.datagrams.count == side }
+            }
+            try await Task.sleep(for: .seconds(1))
+            let connected = try await spent()
+            try await Task.sleep(for: .seconds(60))
+            let (handshake, minute) = (connected - start, try await spent() - connected)
+            print("a handshake and a probe: \(Int(handshake.x)) bytes, \(Int(handshake.y)) us; the connection: \(Int(handshake.z)) kB")
+            print("an idle minute: \(Int(minute.x)) bytes, \(Int(minute.y)) us")
+        }
+    }
+
     @Test("measurement: datagram round trips, one after the other (64 bytes)")
     func roundTrips() async throws {
         let b = try await TestPeer.start(reaction: [.echoDatagrams])

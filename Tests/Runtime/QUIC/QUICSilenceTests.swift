@@ -57,4 +57,27 @@ private final class OneWayCut: Sendable {
             try await socket.close()
         }
     }
+
+    @Test("one-way cut: a connection that one end alone keeps outlives a lost keep-alive")
+    func lostKeepAlive() async throws {
+        let (a, b) = (try await TestPeer.start { $0.idleTimeout = .seconds(4) }, try await TestPeer.start { $0.idleConnections = 0 })
+        try await withPeers([a, b]) {
+            let way = OneWayCut(to: b.address)
+            let socket = try await LoopbackSocket.open { socket, bytes, sender in
+                if let destination = way.destination(of: sender) { socket.send(bytes, to: destination) }
+            }
+            let target = socket.address
+            func silence() async throws -> Int64? { try await a.on { $0.peers[target]?.active?.keeping.silence(now: .now) } }
+            try await a.on { $0.sendMessage(to: target, [0]) }
+            try await expectSoon("the connection stands") { try await a.counters.handshakesCompleted == 1 }
+            try await expectSoon("all is said") { try await silence() ?? 0 > 1_000_000_000 }
+
+            way.cut(true)
+            try await expectSoon("a keep-alive is lost") { way.dropped >= 1 }
+            way.cut(false)
+            try await expectSoon("the next one is answered") { try await silence() ?? .max < 1_000_000_000 }
+            #expect(try await b.counters.connections == 1)
+            try await socket.close()
+        }
+    }
 }

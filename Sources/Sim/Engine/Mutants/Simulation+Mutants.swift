@@ -130,7 +130,7 @@ extension Simulation {
             (.syncNeverOpened, .resetSession):
             return []
         case (.broadcastToNobody, .sendMessage(_, let bytes)):
-            return bytes.count > 3 && bytes[3] == MessageKind.broadcast.rawValue ? [] : [effect]
+            return Envelope.isBroadcast(bytes) ? [] : [effect]
         case (.probesUnanswered, .sendDatagram): return host.index == 1 ? [] : [effect]
         case (.probesUnanswered, .sendMessage(_, let bytes)):
             return host.index == 1 && bytes.count > 3 && bytes[3] == MessageKind.membership.rawValue ? [] : [effect]

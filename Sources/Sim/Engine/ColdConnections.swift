@@ -1,0 +1,83 @@
+import PatinaProtocol
+
+/// The connections of machines with `transport.cold`, which keep only those that broadcast uses: all else waits for a handshake unless
+/// the two have just had to do with each other. So do most probes and most gossip among thousands of agents.
+struct ColdConnections {
+    private struct Pair: Hashable {
+        let left: Int32
+        let right: Int32
+
+        init(_ one: Host, _ other: Host) { (left, right) = (Int32(min(one.index, other.index)), Int32(max(one.index, other.index))) }
+    }
+
+    private struct Connection {
+        /// Nil: its handshake does not get through.
+        let readyAt: Instant?
+        /// Of the processes at `Pair.left` and `Pair.right`.
+        let lives: (left: Int, right: Int)
+        var expiresAt: Instant
+        var isKept = false
+    }
+
+    private var connections: [Pair: Connection] = [:]
+
+    /// How long an agent waits for the first packets of a handshake; twice as long with each further try.
+    private static let patience = Duration.milliseconds(300)
+    private static let packetBytes = 1_200
+
+    mutating func keep(between host: Host, and peer: Host) {
+        if connections[Pair(host, peer)]?.readyAt != nil { connections[Pair(host, peer)]?.isKept = true }
+    }
+
+    mutating func lose(between host: Host, and peer: Host) { if !connections.isEmpty { connections[Pair(host, peer)] = nil } }
+
+    /// When something can leave for a peer that runs; nil when it is lost for want of a connection.
+    mutating func departure(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
+        let (pair, machine, isLeft) = (Pair(host, peer), host.settings.machine, host.index < peer.index)
+        let (lives, expiresAt) = (isLeft ? (host.life, peer.life) : (peer.life, host.life), now + machine.idleTimeout * 3 / 4)
+        if let known = connections[pair], known.isKept || now < known.expiresAt, host.life == (isLeft ? known.lives.0 : known.lives.1) {
+            guard known.lives == lives else {
+                // The peer's new process knows nothing of it, and says so.
+                connections[pair] = nil
+                return nil
+            }
+            guard let readyAt = known.readyAt else { return nil }
+            connections[pair]?.expiresAt = expiresAt
+            return max(now, readyAt)
+        }
+        guard peer.pausedBy == 0, !network.isCut(between: host.index, and: peer.index) else { return nil }
+        let readyAt = Self.handshake(from: host, to: peer, now: now, over: &network)
+        connections[pair] = Connection(readyAt: readyAt, lives: lives, expiresAt: readyAt == nil ? now + machine.connectTimeout : expiresAt)
+        return readyAt
+    }
+
+    /// When it is over at the caller; nil when it does not get through within the connect timeout.
+    private static func handshake(from host: Host, to peer: Host, now: Instant, over network: inout Network) -> Instant? {
+        func arrival(from: Host, to: Host, at start: Instant) -> Instant? {
+            switch network.sendDatagram(Self.packetBytes, from: from.index, to: to.index, at: start) {
+            case .delivered(let at), .deliveredTwice(let at, _): at + from.transportTime()
+            case .lost, .corrupted, .queueFull: nil
+            }
+        }
+        var (start, pause) = (now, Self.patience)
+        while start - now < host.settings.machine.connectTimeout {
+            // The answer has the certificate, and takes two packets.
+            if let there = arrival(from: host, to: peer, at: start), let first = arrival(from: peer, to: host, at: there),
+                let second = arrival(from: peer, to: host, at: there)
+            {
+                return max(first, second)
+            }
+            (start, pause) = (start + pause, pause * 2)
+        }
+        return nil
+    }
+}
+
+extension Simulation {
+    /// When something of now can leave `host`; nil when there is no connection for it, and none can be made.
+    @inline(__always)
+    func departure(from host: Host, to: Int) -> Instant? {
+        guard host.settings.machine.isCold, hosts[to].settings.machine.isCold, hosts[to].isUp else { return clock.now }
+        return coldConnections.departure(from: host, to: hosts[to], now: clock.now, over: &network)
+    }
+}

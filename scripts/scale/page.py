@@ -246,7 +246,7 @@ class Agreement:
     """Whether light nodes may stand in for real ones."""
 
     SCENARIO = "scenarios/scale/headline.toml"
-    SETTINGS = ("topology.nodes=200", "run.duration=10s", "workload.0.rate=200/s")
+    SETTINGS = ("topology.nodes=200", "run.duration=10s")
     DISTRIBUTIONS = ("subscription", "propagation", "coverage")
     DISTANCE_MAXIMUM = 0.05
 

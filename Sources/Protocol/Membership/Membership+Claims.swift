@@ -110,7 +110,11 @@ extension Membership {
         }
         unseen.note(known, isUrgent: wasPresent != isPresent, now: now)
         notify(claim, over: former, into: &outputs)
-        let goesByLinks = claim.state == .alive && noteArrival(known, now: now) && !isObjection
+        let staysAlive = claim.state == .alive && wasPresent && former?.record == claim.record
+        if staysAlive, isObjection { wariness.noteObjection(now: now) }
+        // Slow members fall behind, and catch up, at the same time. That is no crowd, whose links would drown those that are left.
+        let isOfPace = staysAlive && (Pace.saysBehind(claim.incarnation) || Pace.saysBehind(former?.incarnation ?? 0))
+        let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isObjection
         if isNews, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
     }
 

@@ -16,8 +16,6 @@ struct Pace: Sendable {
     var gossipDue = Instant.zero
     /// Rounds of gossip in a row that were late. A standstill makes one.
     var lateRounds = 0
-    /// Whose probe was given up for lateness.
-    var retry: ActorID?
 
     static func saysBehind(_ incarnation: UInt64) -> Bool { incarnation > 0 && incarnation % step == 0 }
 }

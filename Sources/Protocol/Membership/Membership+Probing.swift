@@ -9,6 +9,7 @@ struct Probe: Hashable, Sendable {
     /// Members that were asked to probe too, and those of them that said that they have no answer.
     var helpers = 0
     var negatives = 0
+    var isSecondChance = false
 }
 
 /// A probe that this node does for another one.
@@ -51,10 +52,11 @@ extension Membership {
         if chaos.point(.probeSkipped) { return }
         defer { probeSuspect(now: now, period: period, into: &outputs) }
         if wanted > 1, let witness = witness(except: failed) { probe(witness, now: now, period: period, into: &outputs) }
-        if let actor = pace.retry.take(), let place = members.place(of: actor), members[place].state.isPresent,
+        if let actor = secondChance.take(), let place = members.place(of: actor), members[place].state.isPresent,
             !probes.contains(where: { $0.target.actor == actor })
         {
             probe(place, now: now, period: period, into: &outputs)
+            probes[probes.count - 1].isSecondChance = true
         }
         // Whoever was drawn already counts as well, so that this ends.
         for _ in probesSent..<max(wanted, probesSent) {
@@ -125,7 +127,7 @@ extension Membership {
             probes.remove(at: index)
             // Once more, in a longer period: or nodes that are always late would find no crash.
             adjustDoubt(by: 1)
-            pace.retry = target.actor
+            secondChance = target.actor
             return
         }
         // A dozen probe a suspect at the same time. If it is merely slow, every ping keeps it longer from objecting.
@@ -175,6 +177,10 @@ extension Membership {
         if stalled { return }
         // Whoever restarted or objected meanwhile is alive.
         guard members[place].record == failed.target, members[place].incarnation == failed.incarnation else { return }
+        if members[place].state == .alive, !failed.isSecondChance, secondChance == nil, wariness.isOn(among: members.count, now: now) {
+            secondChance = failed.target.actor
+            return
+        }
         suspect(failed.target.actor, now: now, into: &outputs)
     }
 

@@ -13,7 +13,7 @@
 /// it and accuses nobody; whoever is said to be down and was hardly suspected here is suspected first, so that two sides of a
 /// cut that has healed do not bury each other's members; of large lists only the differences are sent (`ListDifference`); when many
 /// members arrive at once, the news goes along a tree and not by gossip (`Crowd`); a member that cannot keep up with
-/// gossip says so and is spared (`Pace`).
+/// gossip says so and is spared (`Pace`); where suspicions keep being wrong, two probes have to fail (`Wariness`).
 public struct Membership: ~Copyable {
     /// Everything that can happen to the machine.
     public enum Event: Hashable, Sendable {
@@ -100,6 +100,8 @@ public struct Membership: ~Copyable {
     var probes: [Probe] = []
     /// A suspect to be probed besides in the next period.
     var secondOpinion: ActorID?
+    /// Who is probed once more in the next period, in place of being suspected.
+    var secondChance: ActorID?
     /// How many were sent in the present period, and how many of them were answered.
     var probesSent = 0
     var probesAnswered = 0
@@ -110,6 +112,7 @@ public struct Membership: ~Copyable {
     /// How much this node doubts its own health: 0 to `healthCap` (Lifeguard's local health multiplier).
     var doubt = 0
     var pace = Pace()
+    var wariness = Wariness()
     var probeDue = Instant.zero
     var isGossipScheduled = false
     /// A list was found to differ, or none was compared yet.

@@ -7,7 +7,7 @@ import PatinaProtocol
 ///
 /// Each end decides for itself, and a connection *expires* only when neither keeps it. That is no failure: the next may be made at once.
 extension QUICEndpoint {
-    /// Keeps the connection to an address that something was just sent to, for `keepTime` and also beyond `idleConnections`. When it expires
+    /// Keeps the connection to an address that something was just sent to, for `keepTime`, also beyond `idleConnections`. When it expires
     /// after that, the peer is told lost, so that the owner can ask again.
     func keepConnection(to address: Address, now: Instant) {
         loop.preconditionCurrent()

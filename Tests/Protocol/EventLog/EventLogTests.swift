@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "a1ee08a641a4dac1f231d4e99f6e369f")
+        #expect("\(hasher.finish())" == "f53dbc3cd6b8ee0f7a531df96205dfa2")
     }
 }
 

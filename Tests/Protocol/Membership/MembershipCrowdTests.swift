@@ -46,6 +46,19 @@ import Testing
         return bytes
     }
 
+    @Test(
+        "crowd: members that fall behind together, or catch up, are none (incarnations one after the other, a crowd)",
+        arguments: [([1], true), ([Pace.step, Pace.step + 1], false)] as [([UInt64], Bool)])
+    func pace(incarnations: [UInt64], isCrowd: Bool) {
+        let bench = bench(knowing: 1...40)
+        bench.machine.crowd.isOn = false
+        for incarnation in incarnations {
+            bench.now = bench.now + .seconds(60)
+            bench.receive(.gossip, from: 2, claims: (10...30).map { Bench.claim($0, .alive, incarnation: incarnation) })
+            #expect(bench.machine.crowd.isOn == isCrowd)
+        }
+    }
+
     @Test("long lists: a comparison brings each side what it lacks and little else (400 members)")
     func difference() {
         let (first, second) = (bench(0, knowing: 1...400), bench(1, knowing: [0] + Array(2...399) + [401]))

@@ -78,6 +78,24 @@ import Testing
         #expect(bench.state(of: target) == (wait == 500 ? .suspect : .alive))
     }
 
+    @Test(
+        "wariness: among very many that keep objecting, two probes must fail (members, objections, seconds since, probes)",
+        arguments: [(600, 3, 0, 2), (600, 2, 0, 1), (600, 30, 500, 2), (600, 30, 600, 1), (400, 3, 0, 1)] as [(UInt64, UInt64, Int, Int)])
+    func wariness(members: UInt64, objections: UInt64, seconds: Int, probes: Int) throws {
+        let bench = Bench()
+        bench.handle(.started)
+        bench.receive(.list(wantsAnswer: false), from: 1, claims: (2...members).map { Bench.claim($0, .alive) })
+        bench.receive(.gossip, from: 1, claims: (2..<2 + objections).map { Bench.claim($0, .suspect, by: [1]) })
+        bench.receive(.gossip, from: 1, claims: (2..<2 + objections).map { Bench.claim($0, .alive, incarnation: 1) })
+        bench.machine.probeDue = bench.now + .seconds(seconds)
+        let target = try bench.probe().target
+        for _ in 0..<probes {
+            #expect(bench.state(of: target) == .alive)
+            _ = try bench.probe()
+        }
+        #expect(bench.state(of: target) == .suspect)
+    }
+
     @Test("claims: in a large cluster what was said before the sender's last objection accuses nobody else", arguments: [0, 1] as [UInt64])
     func stale(incarnation: UInt64) {
         let bench = bench()

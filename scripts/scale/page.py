@@ -146,8 +146,8 @@ class Strain:
             usual, settings = Needs.guessed(nodes), (f"topology.nodes={nodes}", *Sweep.SHORT_CUTS)
             # Writes come at random times for ten seconds: a tenth more than there are nodes.
             turns = ("workload.0.in_turn=true", f"workload.0.rate={max(20, nodes // 9)}/s")
-            # Its messages grow with the square of the size: 2,000 nodes take three minutes.
-            self.all[self.EVERY, nodes] = Run(sweep.scenario, settings + turns, Needs(usual.gibibytes * 2, usual.minutes * 10))
+            # Its messages grow with the square of the size: 2,000 nodes take three minutes, and 10,000, which gather, 22.
+            self.all[self.EVERY, nodes] = Run(sweep.scenario, settings + turns, Needs(usual.gibibytes * 2, usual.minutes * 3))
             self.all[self.SPOILT, nodes] = Run(self.FAULTS, settings, usual)
         self.runs = list(self.all.values())
 

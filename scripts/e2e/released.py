@@ -21,9 +21,12 @@ CREATE INDEX documents_kind ON documents (kind);
 
 
 def registered(consul_port: int) -> dict[str, dict[str, Any]]:
-    """The services of the host; nothing until its agent has read them."""
+    """The services of the host; nothing until its agent has opened that port and read them."""
     connection = http.client.HTTPConnection("127.0.0.1", consul_port, timeout=10)
-    connection.request("GET", "/v1/agent/services")
+    try:
+        connection.request("GET", "/v1/agent/services")
+    except ConnectionRefusedError:
+        return {}
     answer = connection.getresponse()
     body = answer.read()
     return json.loads(body) if answer.status == 200 else {}

@@ -252,7 +252,7 @@ class Agreement:
 
     def __init__(self, simulator: Simulator) -> None:
         self.simulator = simulator
-        self.runs = [Run(self.SCENARIO, (*self.SETTINGS, f"topology.real_stores={real}"), Needs(1.5, 4), 0, True) for real in (20, 200)]
+        self.runs = [Run(self.SCENARIO, (*self.SETTINGS, f"topology.real_stores={real}"), Needs(3, 8), 0, True) for real in (20, 200)]
 
     def _rows(self) -> list[tuple[str, Result, Result, float | None]]:
         few, every = (self.simulator.result(run) for run in self.runs)

@@ -2,7 +2,7 @@
 
 import Glibc
 
-let (level, rowCount, rowsPerWrite) = (5, 9_000, 900)
+let (level, rowCount) = (5, 9_000)
 
 /// Microseconds of this thread for each row: the median of five runs.
 func time(_ work: () throws -> Void) rethrows -> String {
@@ -52,9 +52,13 @@ func routed(_ message: [UInt8], among actors: [ActorID], number: Int, using rand
     return writer.bytes
 }
 
-func measure(_ what: String, _ all: [[UInt8]], actors: [ActorID], in format: CompressedFormat) throws {
+/// On the messages that are not measured.
+func trained(on all: [[UInt8]], actors: [ActorID]) -> CompressionDictionary? {
     let samples = all.dropLast(rowCount).map { Array($0.dropFirst(Envelope.overhead)) }
-    let dictionary = DictionaryTraining(samples: samples, actors: actors, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
+    return DictionaryTraining(samples: samples, actors: actors, rival: nil, level: level).run().flatMap(CompressionDictionary.init)
+}
+
+func measure(_ what: String, messages all: [[UInt8]], with dictionary: CompressionDictionary?, in format: CompressedFormat) throws {
     let messages = Array(all.suffix(rowCount))
     var (sent, read, memory) = ([[UInt8]](), [[UInt8]](), CompressedMessages())
     let writing = time {
@@ -68,6 +72,26 @@ func measure(_ what: String, _ all: [[UInt8]], actors: [ActorID], in format: Com
     report(what, raw: messages, sent: sent, writing, reading)
 }
 
+func measure(_ what: String, answers: [[UInt8]], with dictionary: CompressionDictionary?, in format: CompressedFormat) throws {
+    var (sent, read) = ([[UInt8]](), [[UInt8]]())
+    let writing = time {
+        sent = answers.map { answer in
+            var pieces: [UInt8] = []
+            format.writePieces(of: answer[...], with: dictionary, packing: true, to: &pieces)
+            return pieces
+        }
+    }
+    let reading = try time {
+        read = try sent.map { bytes in
+            var (rest, answer) = (bytes[...], [UInt8]())
+            while case .content(let piece)? = try format.readPiece(from: &rest, mentioned: dictionary) { answer += piece }
+            return answer
+        }
+    }
+    precondition(read == answers)
+    report(what, raw: answers, sent: sent, writing, reading)
+}
+
 print("| hosts | ids | rows travel | bytes a row | sent | times fewer | µs to compress | µs to read |")
 print("|---:|---|---|---:|---:|---:|---:|---:|")
 for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, true)] {
@@ -77,26 +101,14 @@ for (hosts, hasRandomIDs) in [(30, false), (1_000, false), (30, true), (1_000, t
     let title = "\(hosts) | \(hasRandomIDs ? "random" : "name and port")"
 
     let messages = (0..<CompressionLimits.samples + rowCount).map { _ in rows.message() }
-    try measure("\(title) | one a message", messages, actors: actors, in: format)
+    let dictionary = trained(on: messages, actors: actors)
+    try measure("\(title) | one a message", messages: messages, with: dictionary, in: format)
     let withRoutes = try messages.enumerated().map { try routed($1, among: actors, number: $0, using: &random) }
-    try measure("\(title) | the same, with routes", withRoutes, actors: actors, in: format)
+    try measure("\(title) | the same, with routes", messages: withRoutes, with: trained(on: withRoutes, actors: actors), in: format)
 
-    var (sent, read) = ([[UInt8]](), [[UInt8]]())
-    let answers = (0..<rowCount / rowsPerWrite).map { _ in rows.answer(rows: rowsPerWrite) }
-    let writing = time {
-        sent = answers.map { answer in
-            var pieces: [UInt8] = []
-            format.writePieces(of: answer[...], packing: true, to: &pieces)
-            return pieces
-        }
-    }
-    let reading = try time {
-        read = try sent.map { bytes in
-            var (rest, answer) = (bytes[...], [UInt8]())
-            while let piece = try format.readPiece(from: &rest) { answer += piece }
-            return answer
-        }
-    }
-    precondition(read == answers)
-    report("\(title) | in answers of sync", raw: answers, sent: sent, writing, reading)
+    let long = (0..<rowCount / 900).map { _ in rows.answer(rows: 900) }
+    try measure("\(title) | 900 in an answer of sync", answers: long, with: dictionary, in: format)
+    let short = (0..<rowCount / 3).map { _ in rows.answer(rows: 3) }
+    try measure("\(title) | 3 in an answer", answers: short, with: dictionary, in: format)
+    try measure("\(title) | the same, no dictionary", answers: short, with: nil, in: format)
 }

@@ -16,9 +16,19 @@ struct CompressedFormat {
         case packedBlock = 20
     }
 
+    enum Piece {
+        case content([UInt8])
+        /// Of a session: its writer reads pieces with this dictionary until the session ends.
+        case mention(Fingerprint)
+    }
+
     private static let pieceHeaderBytes = 3
     /// In that header: the content of its block has `PackedDigits`.
     private static let packedPiece = 1 << 23
+    /// In that header: its block needs the dictionary that the reader has mentioned.
+    private static let dictionaryPiece = 1 << 22
+    /// The whole header of a mention, which no other piece has.
+    private static let mentionHeader = dictionaryPiece | 16 << 1
 
     private let codec: BlockCodec
     /// An envelope without its kind.
@@ -91,7 +101,8 @@ struct CompressedFormat {
             result = envelope(MessageKind.broadcast.rawValue)
             result += head
             var rest = reader.rest
-            while let piece = try readPiece(from: &rest) {
+            while let next = try readPiece(from: &rest) {
+                guard case .content(let piece) = next else { throw MalformedInput("a dictionary is mentioned outside a session") }
                 guard result.count + piece.count <= limit else { throw MalformedInput("more than \(limit) bytes") }
                 result += piece
             }
@@ -105,35 +116,67 @@ struct CompressedFormat {
 
     /// Each piece is compressed by itself, so that neither end keeps a window for a session.
     ///
-    /// - Parameter between: is called after each that is full.
-    func writePieces(of bytes: ArraySlice<UInt8>, packing: Bool, to result: inout [UInt8], between: () -> Void = {}) {
+    /// - Parameters:
+    ///   - dictionary: one that the reader has mentioned.
+    ///   - between: is called after each that is full.
+    func writePieces(
+        of bytes: ArraySlice<UInt8>, with dictionary: CompressionDictionary? = nil, packing: Bool, to result: inout [UInt8],
+        between: () -> Void = {}
+    ) {
         var rest = bytes
         var size = CompressionLimits.pieceBytes
         while !rest.isEmpty {
             let piece = rest.prefix(size)
-            let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: nil, packing: packing)
+            let block = piece.count < CompressionLimits.leastBytes ? nil : codec.compress(piece, with: dictionary, packing: packing)
             guard (block?.bytes.count ?? piece.count) <= CompressionLimits.sentPieceBytes else {
                 size = CompressionLimits.sentPieceBytes
                 continue
             }
             rest = rest.dropFirst(piece.count)
-            let header = block.map { ($0.isPacked ? Self.packedPiece : 0) | $0.bytes.count << 1 | 1 } ?? piece.count << 1
-            for place in 0..<Self.pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
-            if let block { result += block.bytes } else { result += piece }
+            if let block {
+                let marks = (block.isPacked ? Self.packedPiece : 0) | (dictionary == nil ? 0 : Self.dictionaryPiece)
+                Self.write(header: marks | block.bytes.count << 1 | 1, to: &result)
+                result += block.bytes
+            } else {
+                Self.write(header: piece.count << 1, to: &result)
+                result += piece
+            }
             if piece.count == size { between() }
         }
     }
 
-    /// Takes the first piece off, and returns its content; nil when it is not whole yet.
-    func readPiece(from rest: inout ArraySlice<UInt8>) throws(MalformedInput) -> [UInt8]? {
+    func writeMention(of dictionary: CompressionDictionary, to result: inout [UInt8]) {
+        var writer = ByteWriter(capacity: 16)
+        writer.write(dictionary.fingerprint)
+        Self.write(header: Self.mentionHeader, to: &result)
+        result += writer.bytes
+    }
+
+    private static func write(header: Int, to result: inout [UInt8]) {
+        for place in 0..<pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
+    }
+
+    /// Takes the first piece off; nil when it is not whole yet.
+    ///
+    /// - Parameter mentioned: the dictionary that this end has mentioned.
+    func readPiece(from rest: inout ArraySlice<UInt8>, mentioned: CompressionDictionary? = nil) throws(MalformedInput) -> Piece? {
         guard rest.count >= Self.pieceHeaderBytes else { return nil }
         let header = rest.prefix(Self.pieceHeaderBytes).reversed().reduce(0) { $0 << 8 | Int($1) }
-        let isPacked = header & 1 != 0 && header & Self.packedPiece != 0
-        let count = (isPacked ? header - Self.packedPiece : header) >> 1
+        let (isBlock, isMention) = (header & 1 != 0, header == Self.mentionHeader)
+        let marks = isBlock || isMention ? header & (Self.packedPiece | Self.dictionaryPiece) : 0
+        let count = (header - marks) >> 1
         guard (1...CompressionLimits.pieceBytes).contains(count) else { throw MalformedInput("a piece of \(count) bytes") }
         guard rest.count >= Self.pieceHeaderBytes + count else { return nil }
         let piece = rest.dropFirst(Self.pieceHeaderBytes).prefix(count)
         rest = rest.dropFirst(Self.pieceHeaderBytes + count)
-        return header & 1 == 0 ? Array(piece) : Array(try codec.decompress(piece, with: nil, isPacked: isPacked))
+        if isMention {
+            var reader = ByteReader(piece)
+            return .mention(try reader.readFingerprint())
+        }
+        guard isBlock else { return .content(Array(piece)) }
+        let needsDictionary = marks & Self.dictionaryPiece != 0
+        guard !needsDictionary || mentioned != nil else { throw MalformedInput("a piece for a dictionary, and none was mentioned") }
+        let content = try codec.decompress(piece, with: needsDictionary ? mentioned : nil, isPacked: marks & Self.packedPiece != 0)
+        return .content(Array(content))
     }
 }

@@ -10,6 +10,10 @@ struct CompressedSessions {
         var isIgnored = false
         /// A part of the envelope, or of one piece.
         var buffer: [UInt8] = []
+        /// The dictionary that this end has mentioned. It is kept here, because the shelf may drop it meanwhile.
+        var mentioned: CompressionDictionary?
+        /// The one that the other end has.
+        var theirs: Fingerprint?
 
         init(peer: Address) { self.peer = peer }
     }
@@ -23,8 +27,8 @@ struct CompressedSessions {
     var outgoing: [SessionID: Outgoing] = [:]
 }
 
-/// Each direction of a session says in its envelope whether it is compressed. None uses a dictionary: sync repairs what was lost for
-/// want of one, and its answers are long enough to be their own.
+/// Each direction of a session says in its envelope whether it is compressed. A client mentions its dictionary, and a server that has
+/// the same answers with it. So nothing is agreed beyond the session, which has to repair what was lost for want of a dictionary.
 extension PeerCompression {
     /// By either end.
     func opened(_ session: SessionID, with peer: Address) {
@@ -63,12 +67,23 @@ extension PeerCompression {
             format.writePieces(of: bytes.dropFirst(Envelope.overhead), packing: packing, to: &sent)
         case .inPieces(let packing):
             sent = []
-            format.writePieces(of: bytes[...], packing: packing, to: &sent, between: between)
+            mention(in: session, to: &sent)
+            let dictionary = ownDictionary.flatMap { $0.fingerprint == sessions.incoming[session]?.theirs ? $0 : nil }
+            format.writePieces(of: bytes[...], with: dictionary, packing: packing, to: &sent, between: between)
         case nil: break
         }
         counted.rawBytes += UInt64(bytes.count)
         counted.sentBytes += UInt64(sent.count)
         return sent
+    }
+
+    /// Once, and not with the greeting: between equal nodes nothing follows that.
+    private func mention(in session: SessionID, to sent: inout [UInt8]) {
+        guard session.initiator == .node, let incoming = sessions.incoming[session], incoming.mentioned == nil,
+            peers.readsMentions(at: incoming.peer), let dictionary = ownDictionary
+        else { return }
+        incoming.mentioned = dictionary
+        format.writeMention(of: dictionary, to: &sent)
     }
 
     func received(_ bytes: [UInt8], in session: SessionID) {
@@ -88,8 +103,11 @@ extension PeerCompression {
         var rest = incoming.buffer[...]
         do throws(MalformedInput) {
             // One after the other, so that few bytes never stand for many in memory, and the node can end the session in between.
-            while sessions.incoming[session] != nil, let piece = try format.readPiece(from: &rest) {
-                if !piece.isEmpty { outlet.deliver(.sessionReceived(session, bytes: piece)) }
+            while sessions.incoming[session] != nil, let piece = try format.readPiece(from: &rest, mentioned: incoming.mentioned) {
+                switch piece {
+                case .content(let content): if !content.isEmpty { outlet.deliver(.sessionReceived(session, bytes: content)) }
+                case .mention(let fingerprint): incoming.theirs = fingerprint
+                }
             }
             if rest.count < incoming.buffer.count { incoming.buffer = Array(rest) }
         } catch {

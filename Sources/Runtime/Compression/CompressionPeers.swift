@@ -3,6 +3,8 @@ import PatinaProtocol
 extension MemberFeatures {
     /// Reads `PackedDigits` in what is compressed.
     static let packedDigits = MemberFeatures(rawValue: 1 << 7)
+    /// Reads a client's mention of its dictionary in a session.
+    static let sessionDictionaries = MemberFeatures(rawValue: 1 << 8)
 }
 
 /// Who reads what is compressed, and with which dictionary, by the addresses that the node sends to.
@@ -11,6 +13,7 @@ struct CompressionPeers {
         let record: MemberRecord
         let reads: Bool
         let unpacks: Bool
+        let readsMentions: Bool
     }
 
     /// Two members have one address while the former of them is not known to be down.
@@ -18,6 +21,7 @@ struct CompressionPeers {
         var readers = 0
         var others = 0
         var unpackers = 0
+        var mentionReaders = 0
         var agreement = Agreement()
     }
 
@@ -44,7 +48,9 @@ struct CompressionPeers {
         for actor in changes.forgotten { set(actor, to: nil) }
         for row in changes.rows {
             let features = row.attributes.features
-            let known = Known(record: row.record, reads: features.contains(.compression), unpacks: features.contains(.packedDigits))
+            let known = Known(
+                record: row.record, reads: features.contains(.compression), unpacks: features.contains(.packedDigits),
+                readsMentions: features.contains(.sessionDictionaries))
             set(row.record.actor, to: row.state.isPresent ? known : nil)
         }
     }
@@ -61,6 +67,7 @@ struct CompressionPeers {
         var place = places[member.record.address] ?? Place()
         if member.reads { place.readers += step } else { place.others += step }
         if member.unpacks { place.unpackers += step }
+        if member.readsMentions { place.mentionReaders += step }
         // Another process may be there now, which has no dictionary.
         place.agreement = Agreement()
         places[member.record.address] = place.readers + place.others == 0 ? nil : place
@@ -70,6 +77,9 @@ struct CompressionPeers {
 
     /// Whoever is there reads `PackedDigits`.
     func unpacks(at address: Address) -> Bool { places[address].map { $0.unpackers == $0.readers + $0.others } ?? false }
+
+    /// Whoever is there may be told in a session which dictionary this node has.
+    func readsMentions(at address: Address) -> Bool { places[address].map { $0.mentionReaders == $0.readers + $0.others } ?? false }
 
     /// Those that are present and `own`, ascending.
     func actors(with own: ActorID) -> [ActorID] { Set(members.keys).union([own]).sorted() }

@@ -59,6 +59,9 @@ final class PeerCompression {
         return counters
     }
 
+    /// The one that this node writes with.
+    var ownDictionary: CompressionDictionary? { shelf.own?.dictionary }
+
     func show(_ changes: MemberChanges) { if isEnabled { peers.show(changes) } }
 
     /// The operator's dictionaries are others.

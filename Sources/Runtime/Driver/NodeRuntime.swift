@@ -415,7 +415,8 @@ extension RuntimeConfiguration {
         var configuration = NodeConfiguration(
             actor: opened.actor, address: address, generation: opened.generation, cluster: network(of: cluster), bootstrap: bootstrap,
             membership: membership, broadcast: broadcast, sync: sync, limits: limits, seed: seed ?? system.next())
-        let features: MemberFeatures = [.pauses, .compression, .packedDigits, .conditions, sync.copyBytes > 0 ? .copies : []]
+        let compressed: MemberFeatures = [.compression, .packedDigits, .sessionDictionaries]
+        let features: MemberFeatures = [.pauses, compressed, .conditions, sync.copyBytes > 0 ? .copies : []]
         configuration.attributes = attributes.with(opened.life, former: opened.former).with(features: features)
         return configuration
     }

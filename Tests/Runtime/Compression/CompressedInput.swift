@@ -69,6 +69,8 @@ final class CompressedInput {
             }
         case .session:
             if node.compression.sessions.incoming[session] == nil { node.compression.opened(session, with: peer.record.address) }
+            // As a client has, so that pieces for a dictionary get as far as zstd.
+            node.compression.sessions.incoming[session]?.mentioned = node.compression.ownDictionary
             node.compression.arrived(.sessionReceived(session, bytes: bytes), now: now)
         case .backup: restore(bytes)
         case .echo:

@@ -37,8 +37,9 @@ final class CompressionEnd: CompressionOutlet {
     func refuse(_ session: SessionID?, from address: Address, reason: String) { refusals.append((session, reason)) }
     func train(_ training: DictionaryTraining) { trainings.append(training) }
 
-    func meet(_ member: MemberRecord, reads: Bool = true, unpacks: Bool = true, state: Member.State = .alive) {
-        let attributes = MemberAttributes(features: reads ? [.compression, unpacks ? .packedDigits : []] : [])
+    func meet(_ member: MemberRecord, reads: Bool = true, unpacks: Bool = true, readsMentions: Bool = true, state: Member.State = .alive) {
+        let features: MemberFeatures = [.compression, unpacks ? .packedDigits : [], readsMentions ? .sessionDictionaries : []]
+        let attributes = MemberAttributes(features: reads ? features : [])
         compression.show(MemberChanges(rows: [.init(record: member, state: state, attributes: attributes, roundTripClass: nil)]))
     }
 

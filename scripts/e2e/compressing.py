@@ -1,5 +1,9 @@
 """Agents that compress beside one that does not, and backups that are compressed."""
 
+import base64
+import random
+
+from admin_player import dictionary
 from backup import piped
 from harness import Agent, Workspace, check, check_equal, wait_for_equal_dumps, wait_until
 
@@ -61,6 +65,21 @@ def test_cluster(workspace: Workspace) -> None:
     check(raw > 150 * writer.count and raw > 4 * sent, f"sync of {writer.count} rows sent {sent} bytes for {raw}")
     for agent in (first, plain, late):
         check("a compressed" not in agent.log_text(), f"{agent.name} could not read something\n{agent.log_end()}")
+
+
+def test_short_answer(workspace: Workspace) -> None:
+    """One row that sync brings is compressed with the dictionary that both ends have."""
+    payload = base64.b64encode(random.Random(1).randbytes(3_000))
+    (workspace.directory / "own.dict").write_bytes(dictionary(0) + payload)
+    lines = f'{ENABLED}\ndict_dir = "{workspace.directory}"\ndict_file = "own.dict"'
+    first = Agent(workspace, "first", lines=lines).start()
+    first.client().execute(["INSERT INTO rows (payload) VALUES (?)", [payload.decode()]])
+    # What broadcast keeps of the row ends with the process.
+    first.terminate()
+    late = Agent(workspace, "late", [first.start()], lines=lines).start()
+    wait_for_equal_dumps([first, late], 30)
+    raw, sent = (counters(first)[name] for name in ("raw_bytes", "sent_bytes"))
+    check(raw > len(payload) and raw > 4 * sent, f"sync sent {sent} bytes for {raw}")
 
 
 def test_backup(workspace: Workspace) -> None:

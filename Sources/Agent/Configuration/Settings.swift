@@ -235,7 +235,7 @@ public enum Settings {
         },
         Setting(
             "gossip.idle_connections", ours: true, "2048",
-            "[connections that are kept](quic.md#large-clusters) while nothing is sent, 0 to 40000; those of broadcast always are"
+            "[connections that are kept](quic.md#large-clusters) while nothing is sent, 0 to 40000; those of broadcast come on top"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let count = try reader.integer(key, in: 0...40_000) { new.gossip.idleConnections = Int(count) }
         },

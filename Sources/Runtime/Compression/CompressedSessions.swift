@@ -68,8 +68,10 @@ extension PeerCompression {
         case .inPieces(let packing):
             sent = []
             mention(in: session, to: &sent)
-            let dictionary = ownDictionary.flatMap { $0.fingerprint == sessions.incoming[session]?.theirs ? $0 : nil }
-            format.writePieces(of: bytes[...], with: dictionary, packing: packing, to: &sent, between: between)
+            let theirs = sessions.incoming[session]?.theirs
+            let dictionary = ownDictionary.flatMap { $0.fingerprint == theirs ? $0 : nil }
+            // Every build that mentions one reads packed digits, whichever address it calls from.
+            format.writePieces(of: bytes[...], with: dictionary, packing: packing || theirs != nil, to: &sent, between: between)
         case nil: break
         }
         counted.rawBytes += UInt64(bytes.count)
@@ -77,7 +79,7 @@ extension PeerCompression {
         return sent
     }
 
-    /// Once, and not with the greeting: between equal nodes nothing follows that.
+    /// Once, and not with the greeting: between equal nodes nothing but an audit follows that.
     private func mention(in session: SessionID, to sent: inout [UInt8]) {
         guard session.initiator == .node, let incoming = sessions.incoming[session], incoming.mentioned == nil,
             peers.readsMentions(at: incoming.peer), let dictionary = ownDictionary

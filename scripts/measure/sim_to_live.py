@@ -5,8 +5,8 @@ Runs the scenario on agents, twice with each seed, and in the simulator with the
 machine that were measured on real agents on the calibration scenario (docs/live.md), and prints sections for results/sim-to-live.md. With 2 seeds
 it takes 10 minutes; nothing else may run on the machine meanwhile.
 
-With --tails 10 it does something else: ten runs on agents, two at a time, each beside the simulator by the 99th percentile of propagation while no
-fault is active. That takes ten minutes as well.
+With --tails 10 it does something else: ten seeds twice on agents, each run beside the simulator and beside the other by the 99th percentile of
+propagation while no fault is active; and the simulator beside itself. That takes twenty minutes.
 """
 
 import argparse
@@ -22,6 +22,12 @@ from common import arguments, machine, print_fragment, run
 CALIBRATION = "scenarios/smoke/calibration.toml"
 CALIBRATION_TENTH, CALIBRATION_HALF = 2.8, 6.0  # percentiles of the latency of its links, 2 to 10 ms evenly, in milliseconds
 METRICS = ["propagation.p50_ms", "propagation.p99_ms", "propagation.undisturbed.p50_ms", "propagation.undisturbed.p99_ms"]
+# What no live run has in common with the simulated one of its seed, one at a time. Faults and writes stay the same.
+NUDGES = {
+    "each message takes 100 µs more": "node.transport.time=100us",
+    "other datagrams are doubled, so that the links draw otherwise": "link.0.duplicate=0.2%",
+    "the nodes start over 2 s in place of 1": "topology.join.over=2s",
+}
 
 
 def uniform(tenth, half):
@@ -61,22 +67,22 @@ def calibrate(patina, root, runs, options, unusable):
 
 def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: list[str]) -> int:
     """Prints how far the tail of each live run is from the simulator's, with the scenario as it is written. 0: close in nine of ten."""
-    numbers = range(parsed.first, parsed.first + parsed.tails)
+    seeds = range(parsed.first, parsed.first + parsed.tails)
 
-    def result(engine: str, number: int, is_nudged: bool = False) -> tuple[pathlib.Path, int]:
-        folder = root / f"tails-{'nudged' if is_nudged else engine}" / str(number)
-        more = ["--set", "node.transport.time=100us"] if is_nudged else []
+    def result(engine: str, side: str, seed: int, *more: str) -> pathlib.Path:
+        folder = root / f"tails-{side}" / str(seed)
         folder.parent.mkdir(parents=True, exist_ok=True)
-        seed = parsed.seed if engine == "live" and parsed.seed else number
         # In one session, a relay would share its turns at the processors with the relay, and the judge, of the run beside it.
         done = run(["setsid", "--wait", patina, engine, "run", parsed.scenario, "--seed", str(seed), "--out", folder, *options, *more],
                    timeout=600, expect=None)
         if not (folder / "metrics.json").exists():
-            sys.exit(f"{engine}, seed {seed}, left no result: exit {done.returncode}: {done.stderr.strip()[-1500:]}")
-        print(f"{engine} {number}: exit {done.returncode}", file=sys.stderr, flush=True)
-        return folder, done.returncode
+            sys.exit(f"{side}, seed {seed}, left no result: exit {done.returncode}: {done.stderr.strip()[-1500:]}")
+        if engine == "live":
+            codes[folder] = done.returncode
+            print(f"{side} {seed}: exit {done.returncode}", file=sys.stderr, flush=True)
+        return folder
 
-    def tail(left: pathlib.Path, right: pathlib.Path, name: str) -> dict | None:
+    def tail(left: pathlib.Path, right: pathlib.Path, name: str = "undisturbed") -> dict | None:
         ratios = json.loads(run([patina, "compare", "--json", left, right], timeout=120).stdout)["ratios"]
         return next((each for each in ratios if (each["name"], each["percentile"]) == (f"propagation.{name}", 99)), None)
 
@@ -86,40 +92,44 @@ def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: 
         ratio = f"{row['ratio']:.2f}" if row["close"] else f"**{row['ratio']:.2f}**"
         return f"{row['b_ms']:.1f} / {row['a_ms']:.1f} = {ratio}"
 
+    def close(rows: list[dict | None]) -> int:
+        return sum(row is not None and row["close"] for row in rows)
+
+    codes: dict[pathlib.Path, int] = {}
+    many = range(parsed.first, parsed.first + max(parsed.tails, parsed.nudged))
     with concurrent.futures.ThreadPoolExecutor(parsed.beside) as pool:
-        list(pool.map(lambda seed: result("sim", seed), sorted({*numbers, parsed.seed or parsed.first})))
-        list(pool.map(lambda seed: result("sim", seed, is_nudged=True), [parsed.seed] if parsed.seed else numbers))
-        results = list(pool.map(lambda number: result("live", number), numbers))
-    simulated = root / "tails-sim"
-    rows, close, notes = [], [0, 0, 0, 0], []
-    for number, (folder, code) in zip(numbers, results):
-        report = json.loads((folder / "report.json").read_text())
-        twin, metrics = simulated / str(report["seed"]), report["metrics"]
-        found = [tail(twin, folder, "undisturbed"), tail(twin, folder, "settled"), tail(simulated, folder, "settled"),
-                 tail(twin, root / "tails-nudged" / twin.name, "undisturbed")]
-        close = [count + (code == 0 and row is not None and row["close"]) for count, row in zip(close, found)]
-        rows.append([report["seed"], code, f"{metrics.get('live.machine_busy_percent', 0):.0f}%",
-                     f"{metrics['live.delay_error.p99_ms']:.2f}", *map(cell, found)])
-        notes += [f"- Run {number}: {each}." for each in report["shortcomings"]]
-    rows.append(["exit 0, and 0.8 to 1.25", sum(code == 0 for _, code in results), "", "", *(f"{count} of {len(numbers)}" for count in close)])
-    rows.append(["all runs pooled", "", "", "", cell(tail(simulated, root / "tails-live", "undisturbed")), "",
-                 cell(tail(simulated, root / "tails-live", "settled")), ""])
+        simulated = list(pool.map(lambda seed: result("sim", "sim", seed), many))
+        live = list(pool.map(lambda each: result("live", *each), [(side, seed) for side in ("live", "again") for seed in seeds]))
+        floors = []
+        for number, (nudge, setting) in enumerate(NUDGES.items() if parsed.nudged else []):
+            nudged = [pool.submit(result, "sim", f"nudged-{number}", seed, "--set", setting) for seed in many]
+            floors.append([nudge, f"`{setting}`", f"{close([tail(left, right.result()) for left, right in zip(simulated, nudged)])} of {len(many)}"])
+
+    first, again = live[:len(seeds)], live[len(seeds):]
+    columns = [list(map(tail, left, right)) for left, right in ((simulated, first), (simulated, again), (first, again))]
+    columns += [[tail(left, right, "settled") for left, right in zip(simulated, side)] for side in (first, again)]
+    rows = [[seed, f"{codes[first[place]]}, {codes[again[place]]}", *(cell(column[place]) for column in columns)] for place, seed in enumerate(seeds)]
+    rows.append(["0.8 to 1.25", "", *(f"{close(column)} of {len(seeds)}" for column in columns)])
+    reports = {folder: json.loads((folder / "report.json").read_text()) for folder in live}
+    errors, busy = ([each["metrics"].get(name, 0) for each in reports.values()] for name in ("live.delay_error.p99_ms", "live.machine_busy_percent"))
     print_fragment(
-        "Tails", f"`{parsed.scenario}` as it is written, {parsed.beside} live runs at a time, on {machine()}. The 99th percentile of propagation in "
-        "milliseconds, live without the relay's error / simulated; bold is outside of 0.8 to 1.25. The last column has no agents: the simulator "
-        "with 100 µs more for each message / as it is.",
-        ["seed", "exit code", "busy", "delay error, p99", "undisturbed, same seed", "settled, same seed", "settled, all simulated seeds",
-         "undisturbed, the simulator and itself"], rows)
-    print("\n".join(notes))
-    return 0 if close[2] * 10 >= len(numbers) * 9 else 1
+        "Tails", f"`{parsed.scenario}` as it is written, {parsed.beside} live runs at a time, on {machine()}, {min(busy):.0f} to {max(busy):.0f}% "
+        f"busy; the 99th percentile of the relay's error was {min(errors):.2f} to {max(errors):.2f} ms. The 99th percentile of propagation while no "
+        "fault is active, in milliseconds and without that error; bold is outside of 0.8 to 1.25.",
+        ["seed", "exit codes", "live / simulated", "live again / simulated", "live again / live", "settled: live / simulated", "live again / simulated"],
+        rows)
+    print("\n".join(f"- {folder.parent.name} {folder.name}: {each}." for folder, report in reports.items() for each in report["shortcomings"]))
+    if floors:
+        print_fragment("The simulator beside itself", "The same percentile and seed, with one thing changed.", ["changed", "`--set`", "0.8 to 1.25"], floors)
+    return 0 if not any(codes.values()) and close(columns[0] + columns[1]) * 10 >= len(live) * 9 else 1
 
 
 def main():
     parsed = arguments(
         __doc__, calibrations=(2, "runs of the calibration; 0: the scenario's own times are used"), scenario=("scenarios/smoke/partition-heal.toml", "the scenario"), seeds=(2, "seeds; each runs twice on agents"),
         nodes=(0, "agents, when not as many as the scenario says"), out=("", "keep the results of all runs in this folder"),
-        tails=(0, "compare the tails of so many live runs, and nothing else"), beside=(2, "with --tails: live runs at a time"),
-        seed=(0, "with --tails: the seed of all live runs; 0: each has another"), first=(1, "with --tails: the first of those others"))
+        tails=(0, "compare the tails of so many seeds, and nothing else"), beside=(2, "with --tails: live runs at a time"),
+        first=(1, "with --tails: the first seed"), nudged=(40, "with --tails: seeds with which the simulator is set beside itself"))
     patina = str(pathlib.Path(parsed.patina).resolve())
     options = ["--set", f"topology.nodes={parsed.nodes}"] if parsed.nodes else []
     with tempfile.TemporaryDirectory() as temporary:

@@ -381,7 +381,9 @@ final class NodeDriver: @unchecked Sendable {
     func tell(_ notice: Notice, now: Instant) {
         watch?.hear(notice, among: members, now: now)
         switch notice {
-        case .memberUp(let member): keeper?.met(member)
+        case .memberUp(let member):
+            keeper?.met(member)
+            running?.transport.endPauses(towards: member.address)
         case .memberSuspected(let member): running?.transport.renewConnections(to: member.address)
         case .memberDown: tellIfAlone()
         case .left: left.complete(())

@@ -24,6 +24,8 @@ protocol Transport: AnyObject, Sendable {
     func closeConnections()
     /// The member at this address does not answer: a connection to it that has fallen silent is closed.
     func renewConnections(to address: Address)
+    /// The member at this address is there again: nothing waits any longer because attempts to reach it have failed.
+    func endPauses(towards address: Address)
     /// Passes on what is queued, within a bound of its own, and closes the socket; that completes the result.
     func shutdown() -> OneShot<Void>
 }

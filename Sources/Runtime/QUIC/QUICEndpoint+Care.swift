@@ -44,6 +44,8 @@ extension QUICEndpoint {
     private static let period = Duration.seconds(1)
     /// Who looks later than this has stood still: a suspended machine, a stopped process.
     private static let standstill = Duration.milliseconds(1_500)
+    /// From then on the library waits more than a second before it tries again.
+    private static let unansweredAttempt = Duration.milliseconds(900)
 
     /// Looks at every connection once a second.
     func careLater() {
@@ -101,5 +103,25 @@ extension QUICEndpoint {
         loop.preconditionCurrent()
         guard !isClosing, let peer = peers[address] else { return }
         for connection in peer.connections { connection.care.isDoubted = true }
+    }
+
+    /// The member at `address` is there again, as others say. The pauses that its absence has led to are over: those between attempts,
+    /// and those in which the library repeats the first packet of one. `attemptsPerMinute` still holds.
+    func endPauses(towards address: Address) {
+        loop.preconditionCurrent()
+        guard !isClosing, let peer = peers[address] else { return }
+        (peer.failures, peer.notBefore) = (0, .zero)
+        if let retry = peer.retry.take() {
+            retry.cancel()
+            return connectIfWanted(peer)
+        }
+        let now = Instant.now
+        let sleeper = peer.connections.first { $0.role == .client && !$0.hasCompleted && now - $0.startedAt > Self.unansweredAttempt }
+        // Who is called back was there a moment ago.
+        guard let sleeper, peer.callBack == nil else { return }
+        // The new one first: with the last connection goes all that waits for one.
+        let before = peer.connections.count
+        connect(peer)
+        if peer.connections.count > before { end(sleeper, .closed(QUICEndpoint.superseded, "the peer is back")) }
     }
 }

@@ -16,7 +16,7 @@ extension QUICEndpoint {
         guard earliest <= now else {
             peer.retry = loop.schedule(at: earliest) { [self] in
                 peer.retry = nil
-                if peer.callBack != nil || (peer.hasWork && peer.connections.isEmpty) { connect(peer) }
+                connectIfWanted(peer)
             }
             return
         }
@@ -33,6 +33,11 @@ extension QUICEndpoint {
             counters.handshakesFailed += 1
             fail(peer, lifetime: nil, now: now)
         }
+    }
+
+    /// A pause is over.
+    func connectIfWanted(_ peer: QUICPeer) {
+        if peer.callBack != nil || (peer.hasWork && peer.connections.isEmpty) { connect(peer) }
     }
 
     private func dial(_ address: Address, callBack: QUICPeer.CallBack?, now: Instant) throws(QUICError) -> QUICConnection {

@@ -13,6 +13,7 @@ final class LoopbackNetwork: Sendable {
         var nextPort: UInt16 = 1
         var nextLink: UInt64 = 0
         var kept: Set<Address> = []
+        var unpaused: Set<Address> = []
     }
 
     private let state = Mutex(State())
@@ -32,7 +33,10 @@ final class LoopbackNetwork: Sendable {
 
     /// To which somebody wants its connection kept.
     var kept: Set<Address> { state.withLock { $0.kept } }
+    /// Towards which somebody has ended its pauses.
+    var unpaused: Set<Address> { state.withLock { $0.unpaused } }
 
+    fileprivate func unpause(_ address: Address) { state.withLock { _ = $0.unpaused.insert(address) } }
     fileprivate func keep(_ address: Address) { state.withLock { _ = $0.kept.insert(address) } }
     fileprivate func transport(at address: Address) -> LoopbackTransport? { state.withLock { $0.transports[address] } }
     fileprivate func remove(_ address: Address) { state.withLock { $0.transports[address] = nil } }
@@ -108,6 +112,7 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
     func closeConnections() {}
     func keepConnection(to address: Address, now: Instant) { network.keep(address) }
     func renewConnections(to address: Address) {}
+    func endPauses(towards address: Address) { network.unpause(address) }
 
     func shutdown() -> OneShot<Void> {
         network.remove(localAddress)

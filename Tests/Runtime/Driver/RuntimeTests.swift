@@ -25,6 +25,14 @@ import Testing
         }
     }
 
+    @Test("cluster: the transport hears of a member that comes up")
+    func unpaused() async throws {
+        let (directory, network) = (try TemporaryDirectory(), LoopbackNetwork())
+        try await withCluster(of: 2, in: directory, binding: network.binding) { nodes in
+            try await eventually("both are told") { network.unpaused == Set(nodes.map(\.gossipAddress)) }
+        }
+    }
+
     @Test("cluster: a node that was away catches up, under a new generation and with its own data (3 nodes)")
     func restart() async throws {
         let directory = try TemporaryDirectory()

@@ -45,6 +45,57 @@ import Testing
         }
     }
 
+    /// A port that was free a moment ago.
+    private func vacantAddress() async throws -> Address {
+        let gone = try await TestPeer.start()
+        try await gone.stop()
+        return gone.address
+    }
+
+    @Test("return: what waits for the next attempt goes when the peer is said to be back")
+    func backInPause() async throws {
+        let a = try await TestPeer.start {
+            ($0.connectTimeout, $0.backoffMinimum, $0.backoffMaximum) = (.seconds(2), .seconds(600), .seconds(600))
+        }
+        let target = try await vacantAddress()
+        try await withPeers([a]) {
+            try await a.on { $0.sendMessage(to: target, [1]) }
+            try await expectSoon("the peer is lost") { a.recorder.state.peersLost == [target] }
+            let back = try await TestPeer.start(at: target)
+            try await withPeers([back]) {
+                try await a.on { $0.sendMessage(to: target, [2]) }
+                #expect(try await a.counters.connectsStarted == 1)
+                try await a.on { $0.endPauses(towards: target) }
+                try await expectSoon("the message arrives") { back.recorder.state.messages == [[2]] }
+            }
+        }
+    }
+
+    @Test("return: an attempt that was long unanswered begins anew within the bound on attempts, and nothing is lost (2 a minute)")
+    func backInAttempt() async throws {
+        let a = try await TestPeer.start { ($0.connectTimeout, $0.attemptsPerMinute) = (.seconds(60), 2) }
+        let target = try await vacantAddress()
+        try await withPeers([a]) {
+            let young = try await a.on { endpoint in
+                endpoint.sendMessage(to: target, [1])
+                endpoint.endPauses(towards: target)
+                return endpoint.counters.connectsStarted
+            }
+            #expect(young == 1)
+            for _ in 0..<2 {
+                try await Task.sleep(for: .seconds(1))
+                try await a.on { $0.endPauses(towards: target) }
+                let counters = try await a.counters
+                #expect(counters.connectsStarted == 2 && counters.connections == 1)
+            }
+            let back = try await TestPeer.start(at: target)
+            try await withPeers([back]) {
+                try await expectSoon("the message arrives") { back.recorder.state.messages == [[1]] }
+                #expect(a.recorder.state.peersLost.isEmpty)
+            }
+        }
+    }
+
     @Test("idle: a connection that nobody uses stays, thanks to keep-alives")
     func keepAlive() async throws {
         let a = try await TestPeer.start { $0.idleTimeout = .milliseconds(600) }
@@ -124,10 +175,7 @@ import Testing
             $0.attemptsPerMinute = 3
             $0.queuedMessages = 10
         }
-        // A port that was free a moment ago.
-        let gone = try await TestPeer.start()
-        let target = gone.address
-        try await gone.stop()
+        let target = try await vacantAddress()
         try await withPeers([a]) {
             try await a.on { endpoint in
                 for index in 0..<50 as Range<UInt8> { endpoint.sendMessage(to: target, [index]) }

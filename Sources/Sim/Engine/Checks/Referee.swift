@@ -136,6 +136,8 @@ package final class Referee {
             applied(version, of: origin, at: node, in: cluster)
         case .memberDown(let record):
             if checks.watches(.noResurrection) {
+                // One that has found its region has taken a generation without a start or an objection.
+                if let index = cluster.node(of: record.actor), process(of: record, in: cluster) != nil { speaks(cluster.observed[index]) }
                 let member = member(record, at: node)
                 departures.declaredDown(
                     record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, life: node.life)

@@ -151,7 +151,7 @@ struct Compare: ParsableCommand {
         abstract: "Puts two results side by side: deltas with confidence intervals, and distances of distributions.",
         discussion: """
             Each result is a metrics.json, the folder of a run, or a folder of such folders: several runs. Intervals come from resampling \
-            whole runs and need at least two on each side; fewer than ten are no evidence.
+            whole runs and need at least two on each side; fewer than ten are no evidence. Those of percentiles count writes, too.
 
             Exit codes: 0 compared; 1 a bound was given and is exceeded; 2 a result cannot be read.
             """)

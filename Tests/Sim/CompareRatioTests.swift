@@ -41,6 +41,17 @@ import Testing
         #expect(comparison.ratioCells.last?[2] == "11.88 ms (measured 14.85)")
     }
 
+    @Test("compare: a verdict is uncertain where its interval crosses a bound, or few writes decide it")
+    func verdicts() throws {
+        func verdicts(step: UInt64, each: UInt64) throws -> [String] {
+            try Comparison(side(step: 100, each: each), side(step: step, each: each)).ratioCells.dropFirst().map { $0[5] }
+        }
+        #expect(try verdicts(step: 100, each: 200) == ["within", "within"])
+        #expect(try verdicts(step: 120, each: 2) == ["within, uncertain", "within, uncertain"])
+        #expect(try verdicts(step: 130, each: 2) == ["outside, uncertain", "outside, uncertain"])
+        #expect(try verdicts(step: 300, each: 2) == ["outside", "outside, uncertain"])
+    }
+
     @Test("compare: a side that has measured nothing has no ratio")
     func nothing() throws {
         let comparison = try Comparison(side(step: 100), side(step: 100, each: 0))

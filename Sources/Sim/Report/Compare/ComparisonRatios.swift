@@ -20,7 +20,15 @@ extension Comparison {
 
         public var ratio: Double { right / left }
         /// True when neither side is more than a quarter above the other: 0.8 to 1.25.
-        public var isClose: Bool { (0.8...1.25).contains(ratio) }
+        public var isClose: Bool { Self.close.contains(ratio) }
+
+        private static let close = 0.8...1.25
+
+        /// Whether the ratio is close, and whether other writes might have said otherwise.
+        var verdict: String {
+            let isCertain = isClose ? interval.clamped(to: Self.close) == interval : !interval.overlaps(Self.close)
+            return (isClose ? "within" : "outside") + (isCertain && !hasFewWrites ? "" : ", uncertain")
+        }
     }
 
     /// Median and tail of propagation while no fault is active, as far as both sides have measured some.

@@ -99,7 +99,7 @@ extension Comparison {
             + ratios.map { row in
                 [
                     "\(row.name), p\(row.percentile)", time(row.left, row.leftAsMeasured), time(row.right, row.rightAsMeasured),
-                    Markup.number(row.ratio), interval(row), row.isClose ? "within" : "outside",
+                    Markup.number(row.ratio), interval(row), row.verdict,
                 ]
             }
     }

@@ -22,11 +22,11 @@ from common import arguments, machine, print_fragment, run
 CALIBRATION = "scenarios/smoke/calibration.toml"
 CALIBRATION_TENTH, CALIBRATION_HALF = 2.8, 6.0  # percentiles of the latency of its links, 2 to 10 ms evenly, in milliseconds
 METRICS = ["propagation.p50_ms", "propagation.p99_ms", "propagation.undisturbed.p50_ms", "propagation.undisturbed.p99_ms"]
-# What no live run has in common with the simulated one of its seed, one at a time. Faults and writes stay the same.
+# What no live run has in common with the simulated one of its seed. Faults and writes stay the same.
 NUDGES = {
-    "each message takes 100 µs more": "node.transport.time=100us",
-    "other datagrams are doubled, so that the links draw otherwise": "link.0.duplicate=0.2%",
-    "the nodes start over 2 s in place of 1": "topology.join.over=2s",
+    "each message takes 100 µs more": ["node.transport.time=100us"],
+    "other datagrams are lost, and messages take 0.1 to 0.6 ms more": ["link.0.loss=0.3%", "node.transport.time=100us..600us"],
+    "the nodes start over 2 s in place of 1": ["topology.join.over=2s"],
 }
 
 
@@ -101,9 +101,11 @@ def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: 
         simulated = list(pool.map(lambda seed: result("sim", "sim", seed), many))
         live = list(pool.map(lambda each: result("live", *each), [(side, seed) for side in ("live", "again") for seed in seeds]))
         floors = []
-        for number, (nudge, setting) in enumerate(NUDGES.items() if parsed.nudged else []):
-            nudged = [pool.submit(result, "sim", f"nudged-{number}", seed, "--set", setting) for seed in many]
-            floors.append([nudge, f"`{setting}`", f"{close([tail(left, right.result()) for left, right in zip(simulated, nudged)])} of {len(many)}"])
+        for number, (nudge, settings) in enumerate(NUDGES.items() if parsed.nudged else []):
+            more = [word for setting in settings for word in ("--set", setting)]
+            nudged = [pool.submit(result, "sim", f"nudged-{number}", seed, *more) for seed in many]
+            count = close([tail(left, right.result()) for left, right in zip(simulated, nudged)])
+            floors.append([nudge, ", ".join(f"`{setting}`" for setting in settings), f"{count} of {len(many)}"])
 
     first, again = live[:len(seeds)], live[len(seeds):]
     columns = [list(map(tail, left, right)) for left, right in ((simulated, first), (simulated, again), (first, again))]
@@ -120,7 +122,7 @@ def tails(parsed: argparse.Namespace, patina: str, root: pathlib.Path, options: 
         rows)
     print("\n".join(f"- {folder.parent.name} {folder.name}: {each}." for folder, report in reports.items() for each in report["shortcomings"]))
     if floors:
-        print_fragment("The simulator beside itself", "The same percentile and seed, with one thing changed.", ["changed", "`--set`", "0.8 to 1.25"], floors)
+        print_fragment("The simulator beside itself", "The same percentile and seed, with little changed.", ["changed", "`--set`", "0.8 to 1.25"], floors)
     return 0 if not any(codes.values()) and close(columns[0] + columns[1]) * 10 >= len(live) * 9 else 1
 
 

@@ -116,9 +116,11 @@ extension QUICEndpoint {
             return connectIfWanted(peer)
         }
         let now = Instant.now
-        let sleeper = peer.connections.first { $0.role == .client && !$0.hasCompleted && now - $0.startedAt > Self.unansweredAttempt }
-        // Who is called back was there a moment ago.
-        guard let sleeper, peer.callBack == nil else { return }
+        let sleeper = peer.connections.first {
+            $0.role == .client && !$0.hasCompleted && $0.keeping.heardAt == .zero && now - $0.startedAt > Self.unansweredAttempt
+        }
+        // Who is called back was there a moment ago, and an attempt that finds no room would drop what waits.
+        guard let sleeper, peer.callBack == nil, counters.connections < configuration.connections else { return }
         // The new one first: with the last connection goes all that waits for one.
         let before = peer.connections.count
         connect(peer)

@@ -55,7 +55,7 @@ import Testing
     @Test("return: what waits for the next attempt goes when the peer is said to be back")
     func backInPause() async throws {
         let a = try await TestPeer.start {
-            ($0.connectTimeout, $0.backoffMinimum, $0.backoffMaximum) = (.seconds(2), .seconds(600), .seconds(600))
+            ($0.connectTimeout, $0.backoffMinimum, $0.backoffMaximum) = (.seconds(5), .seconds(600), .seconds(600))
         }
         let target = try await vacantAddress()
         try await withPeers([a]) {
@@ -71,9 +71,9 @@ import Testing
         }
     }
 
-    @Test("return: an attempt that was long unanswered begins anew within the bound on attempts, and nothing is lost (2 a minute)")
-    func backInAttempt() async throws {
-        let a = try await TestPeer.start { ($0.connectTimeout, $0.attemptsPerMinute) = (.seconds(60), 2) }
+    @Test("return: an attempt that was long unanswered begins anew within all bounds, and nothing is lost (2 a minute)", arguments: [1, 2])
+    func backInAttempt(connections: Int) async throws {
+        let a = try await TestPeer.start { ($0.connectTimeout, $0.attemptsPerMinute, $0.connections) = (.seconds(60), 2, connections) }
         let target = try await vacantAddress()
         try await withPeers([a]) {
             let young = try await a.on { endpoint in
@@ -86,7 +86,7 @@ import Testing
                 try await Task.sleep(for: .seconds(1))
                 try await a.on { $0.endPauses(towards: target) }
                 let counters = try await a.counters
-                #expect(counters.connectsStarted == 2 && counters.connections == 1)
+                #expect(counters.connectsStarted == UInt64(connections) && counters.connections == 1)
             }
             let back = try await TestPeer.start(at: target)
             try await withPeers([back]) {

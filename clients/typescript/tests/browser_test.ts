@@ -81,23 +81,31 @@ Deno.test("Chromium", async (test) => {
     await using first = await open();
     await using second = await open();
     const tabs = [first, second];
+    const watchFour = "for (let view = 0; view < 4; view += 1) watch(view, -view);";
     await first.run("for (let view = 0; view < 20; view += 1) watch(view, -view);");
     await first.until(showing(20, 0));
     // Each of these alone would never have to leave.
-    await second.run("for (let view = 0; view < 4; view += 1) watch(view, -view);");
+    await second.run(watchFour);
     {
       await using third = await open();
-      await third.run("for (let view = 0; view < 4; view += 1) watch(view, -view);");
+      await third.run(watchFour);
       await third.until(showing(4, 0));
       await second.run(`await client.execute("INSERT INTO notes (id) VALUES (1)");`);
       await Promise.all([first.until(showing(20, 1)), second.until(showing(4, 1)), third.until(showing(4, 1))]);
     }
     equal(await first.value(`asked.filter((path) => path === "/v1/subscriptions").length`), 20);
-    const sizes = () => Promise.all(tabs.map((tab) => tab.value<number>("open.size")));
-    await first.run("client.close(); for (let view = 0; view < 4; view += 1) watch(view, -view);");
-    await until(async () => (await sizes()).every((size, _, [a, b]) => size > 0 && a + b === 4), "two tabs have four connections");
+    await first.run(`client.close(); ${watchFour}`);
+    // Whether two tabs mix or change all four places at once is chance. Either way each stream has to leave and come back.
+    await Promise.all(tabs.map((tab) => tab.run("asked.length = 0;")));
+    await Promise.all(tabs.map((tab) => tab.until("asked.length >= 8")));
+    const holding = (wanted: string, what: string) =>
+      until(async () => `${await Promise.all(tabs.map((tab) => tab.value("open.size")))}` === wanted, what);
+    await first.run("client.close();");
+    await holding("0,4", "the only tab with streams has all places");
     await second.send("Page.setWebLifecycleState", { state: "frozen" });
-    await until(async () => `${await sizes()}` === "4,0", "a frozen tab has left all to the other");
+    await holding("0,0", "a frozen tab has left its places");
+    await first.run(watchFour);
+    await holding("4,0", "the other has taken them");
     await second.send("Page.setWebLifecycleState", { state: "active" });
     await writer.execute("INSERT INTO notes (id) VALUES (2)");
     await Promise.all(tabs.map((tab) => tab.until(showing(4, 2).replace("views", "views.slice(0, 4)"))));

@@ -109,7 +109,7 @@ extension Simulation {
     /// Ends a process at once, as SIGKILL does: what was not committed never happened.
     package func crash(_ host: Host) {
         guard let process = host.process else { return }
-        referee.ended(host.index, isStill: host.pausedBy > 0, lastHindered: host.lastHindered, at: clock.now)
+        referee.ends(host, isStill: host.pausedBy > 0, at: clock.now)
         origins.note(host.identity, host.ownHead)
         trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)

@@ -207,11 +207,10 @@ package final class LiveJudge: ClusterView {
     private func lifeEnds(_ life: RecordedLife) {
         let agent = agents[life.node]
         guard agent.process === life else { return }
-        let isStill = agent.pausedBy > 0
+        referee.ends(agent, isStill: agent.pausedBy > 0, at: now)
         agent.process = nil
         agent.downSince = now
         agent.pausedBy = 0
-        referee.ended(life.node, isStill: isStill, lastHindered: agent.lastHindered, at: now)
     }
 
     /// Agents that a fault had ended are started when it is over, and need a moment until they record anything.

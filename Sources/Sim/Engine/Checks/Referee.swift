@@ -62,8 +62,12 @@ package final class Referee {
     /// So long after a pause, a cut or a clog others may still miss somebody because of it.
     private static let aftermath: Duration = .seconds(10)
 
+    /// Called while the process can still be looked at.
+    ///
     /// - Parameter isStill: the machine stands still, so that others have begun to miss it.
-    package func ended(_ node: Int, isStill: Bool, lastHindered: Instant, at now: Instant) {
+    package func ends(_ machine: some ObservedNode, isStill: Bool, at now: Instant) {
+        let (node, lastHindered) = (machine.index, machine.lastHindered)
+        speaks(machine)
         live.remove(node)
         let isMissed = isStill || lastHindered >= .zero && lastHindered > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
@@ -136,8 +140,7 @@ package final class Referee {
             applied(version, of: origin, at: node, in: cluster)
         case .memberDown(let record):
             if checks.watches(.noResurrection) {
-                // One that has found its region has taken a generation without a start or an objection.
-                if let index = cluster.node(of: record.actor), process(of: record, in: cluster) != nil { speaks(cluster.observed[index]) }
+                for machine in cluster.observed where machine.isUp && machine.identity == record.actor { speaks(machine) }
                 let member = member(record, at: node)
                 departures.declaredDown(
                     record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, life: node.life)
@@ -182,6 +185,8 @@ package final class Referee {
         node.aliveMembers.first { $0.actor == node.identity }?.generation
     }
 
+    /// A process that finds its region takes a generation without a word. So it is asked whenever that matters: when it is declared down,
+    /// and when it ends.
     private func speaks(_ node: some ObservedNode, incarnation: UInt64 = 0) {
         guard checks.watches(.noResurrection), let generation = generation(of: node) else { return }
         departures.speaks(

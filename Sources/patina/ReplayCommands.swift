@@ -57,7 +57,7 @@ struct SimShrink: ParsableCommand {
         Output.error("from \(outcome.before)")
         Output.error("to   \(outcome.after), in \(outcome.runs) runs\(outcome.isMinimal ? "" : "; more runs may find less")")
         let again = SimulationCommand.reproduction(file: out ?? "FILE", seed: outcome.seed)
-        Output.error("violates \(outcome.violated); reproduce with: \(again)\(mutant.map { " --mutant \($0)" } ?? "")")
+        Output.error("violates \(outcome.violated); reproduce with: \(again)\(outcome.mutant.map { " --mutant \($0.rawValue)" } ?? "")")
     }
 }
 
@@ -89,7 +89,7 @@ struct SimReplay: ParsableCommand {
     @Option(help: ArgumentHelp("Compare with the run of this folder, in place of a new run.", valueName: "folder"))
     var against: String?
 
-    @Option(help: ArgumentHelp("The mistake with which the run was made, as with sim run.", valueName: "name"))
+    @Option(help: ArgumentHelp("The mistake that the nodes have. (default: that of the run)", valueName: "name"))
     var mutant: String?
 
     @OptionGroup var format: FormatOptions

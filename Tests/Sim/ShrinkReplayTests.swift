@@ -139,6 +139,25 @@ private func directory() throws -> String {
         #expect(outcome.isIdentical && outcome.lines[0].hasPrefix("identical"))
     }
 
+    @Test("folder: replay and shrink take the mutant from it")
+    func mutant() throws {
+        let path = try directory()
+        try FileAccess.write(Array((Sample.text + "[[check]]\nalways = \"no-duplicate-apply\"\n").utf8), to: "\(path)/source.toml")
+        let sound = try SimulationCommand.run(file: "\(path)/source.toml", seed: 4)
+        let wrong = try SimulationCommand.run(file: "\(path)/source.toml", seed: 4, mutant: .countedTwice, out: "\(path)/run")
+        try #require(sound.valid && !wrong.valid)
+        var replay = ReplayCommand(directory: "\(path)/run")
+        #expect(try replay.run().isIdentical)
+        replay.until = "violation"
+        let lines = try replay.run().lines
+        replay.mutant = .countedTwice
+        #expect(try replay.run().lines == lines)
+        var shrink = ShrinkCommand(source: "\(path)/run")
+        shrink.runs = 2
+        #expect(try shrink.run { _ in }.mutant == .countedTwice)
+        #expect(try RunDirectory.origin(of: "\(path)/run", seed: 5, mutant: nil).mutant == .countedTwice)
+    }
+
     @Test("replay: a run that went otherwise differs at the step where it did")
     func different() throws {
         let path = try run()

@@ -39,6 +39,7 @@ public enum SimulationCommand {
         let simulation = Simulation(scenario: scenario, seed: seed, mutant: mutant)
         if directory != nil { simulation.startRecording() }
         var report = simulation.run()
+        report.mutant = mutant?.rawValue
         report.wallTime = .nanoseconds(monotonicNanoseconds() - started)
         if let directory {
             try write(report.json, to: "\(directory)/report.json")
@@ -85,8 +86,7 @@ public enum SimulationCommand {
         let metrics = MetricsDocument(report: report, scenario: scenario, metrics: simulation.referee.metrics, recorder: recorder)
         try write(metrics.json, to: "\(directory)/metrics.json")
         try write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
-        var page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder)
-        page.mutant = simulation.mutant?.rawValue
+        let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder)
         try write(page.html, to: "\(directory)/report.html")
         try write(recorder.digests.bytes, to: "\(directory)/trace.digests")
     }

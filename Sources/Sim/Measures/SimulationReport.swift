@@ -8,6 +8,8 @@ public struct SimulationReport: Hashable, Sendable {
     /// SHA-256 of the scenario's canonical form.
     public var scenarioHash: String
     public var seed: UInt64
+    /// The name of the mistake that the nodes were given; nil, and left out of the JSON, when they had none.
+    package var mutant: String?
     /// Digest of everything that happened; equal for equal scenario, seed and build of the protocol. Empty for a live run,
     /// which never happens twice.
     public var traceHash: String
@@ -160,6 +162,7 @@ public struct SimulationReport: Hashable, Sendable {
             $0.field("scenario", scenario)
             $0.field("scenario_hash", scenarioHash)
             $0.field("seed", number: "\(seed)")
+            if let mutant { $0.field("mutant", mutant) }
             $0.field("valid", valid)
             $0.field("trace_hash", number: traceHash.isEmpty ? "null" : IndentedJSONWriter.quote(traceHash))
             $0.field("sim_seconds", IndentedJSONWriter.seconds(simulatedTime))

@@ -15,7 +15,7 @@ public struct ReplayCommand: Sendable {
     public var node: Int?
     /// Compare with this run in place of a run by this build.
     public var against: String?
-    /// The mistake that the nodes of the run had: its folder does not say.
+    /// The mistake that the nodes of the run had. Nil: the one that its report names.
     public var mutant: Mutant?
 
     /// Entries that are shown before and after the place where it stops, nodes that are shown, and entries of a divergence.
@@ -64,7 +64,7 @@ public struct ReplayCommand: Sendable {
             }
             other = (second.traceHash, second.digests, against)
         } else {
-            let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
+            let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant ?? recorded.mutant)
             simulation.startRecording()
             let report = simulation.run()
             other = (report.traceHash, simulation.referee.recorder?.digests, "this build")
@@ -88,7 +88,7 @@ public struct ReplayCommand: Sendable {
     }
 
     private func steps(_ recorded: RunDirectory, from first: UInt64, to last: UInt64) -> [String] {
-        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
+        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant ?? recorded.mutant)
         simulation.startRecording()
         var number: UInt64 = 0
         var lines: [String] = []
@@ -132,7 +132,7 @@ public struct ReplayCommand: Sendable {
     }
 
     private func show(_ recorded: RunDirectory, until text: String) throws(ScenarioError) -> Outcome {
-        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant)
+        let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant ?? recorded.mutant)
         simulation.startRecording()
         let place = try place(text, in: simulation)
         var number: UInt64 = 0

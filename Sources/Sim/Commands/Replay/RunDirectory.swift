@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
@@ -7,21 +8,25 @@ struct RunDirectory {
     let path: String
     let scenario: Scenario
     let seed: UInt64
+    let mutant: Mutant?
     let traceHash: String
     /// Nil when the run was made by a build that kept none, or the file was deleted.
     let digests: DigestList?
 
-    /// The scenario file that a path means, and the seed: that of the run where the path is the directory of one.
-    static func origin(of path: String, seed: UInt64?) throws(ScenarioError) -> (file: String, seed: UInt64?) {
-        guard FileAccess.isDirectory(path) else { return (path, seed) }
+    /// The scenario file that a path means. Seed and mutant that are not given are those of the run, where the path is its directory.
+    static func origin(
+        of path: String, seed: UInt64?, mutant: Mutant?
+    ) throws(ScenarioError) -> (file: String, seed: UInt64?, mutant: Mutant?) {
+        guard FileAccess.isDirectory(path) else { return (path, seed, mutant) }
         let file = "\(path)/scenario.toml"
-        if let seed { return (file, seed) }
+        if let seed { return (file, seed, mutant ?? (try? report(of: path))?.mutant) }
         // A run that ended its process left a scenario, whose only seed is the one.
-        guard FileAccess.exists("\(path)/report.json") else { return (file, nil) }
-        return (file, try report(of: path).seed)
+        guard FileAccess.exists("\(path)/report.json") else { return (file, nil, mutant) }
+        let report = try report(of: path)
+        return (file, report.seed, mutant ?? report.mutant)
     }
 
-    private static func report(of path: String) throws(ScenarioError) -> (seed: UInt64, traceHash: String, hash: String) {
+    private static func report(of path: String) throws(ScenarioError) -> (seed: UInt64, mutant: Mutant?, traceHash: String, hash: String) {
         let file = "\(path)/report.json"
         let seed: UInt64
         do {
@@ -29,7 +34,8 @@ struct RunDirectory {
             seed = try document.required("seed").whole()
             // Only the report of a live run has these.
             if document["shortcomings"] == nil {
-                return (seed, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
+                let mutant = try document["mutant"].flatMap { Mutant(rawValue: try $0.string()) }
+                return (seed, mutant, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
             }
         } catch let failure as FileAccess.Failure {
             throw ScenarioError(file: file, line: nil, message: "the report cannot be read: \(failure.reason)")
@@ -44,6 +50,7 @@ struct RunDirectory {
         let report = try Self.report(of: path)
         self.path = path
         seed = report.seed
+        mutant = report.mutant
         traceHash = report.traceHash
         scenario = try Scenario.load(path: "\(path)/scenario.toml")
         guard scenario.hash == report.hash else {

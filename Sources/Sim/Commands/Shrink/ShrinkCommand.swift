@@ -22,7 +22,7 @@ public struct ShrinkCommand: Sendable {
     public var overrides: [String] = []
     /// The knobs that `[swarm]` names are drawn from the seed first.
     public var draws = false
-    /// The mistake that all nodes have.
+    /// The mistake that all nodes have. Nil: that of the directory's report, if any.
     public var mutant: Mutant?
     /// Runs at most.
     public var runs = 600
@@ -38,6 +38,8 @@ public struct ShrinkCommand: Sendable {
     public struct Outcome: Sendable {
         public var scenario: Scenario
         public var seed: UInt64
+        /// The mistake without which it does not fail.
+        public var mutant: Mutant?
         public var violated: String
         public var before: Size
         public var after: Size
@@ -64,7 +66,8 @@ public struct ShrinkCommand: Sendable {
     ///
     /// - Throws: when the scenario cannot be read, does not fail, or no worker can be started.
     public func run(progress: (String) -> Void) throws(ScenarioError) -> Outcome {
-        let origin = try RunDirectory.origin(of: source, seed: seed)
+        let origin = try RunDirectory.origin(of: source, seed: seed, mutant: mutant)
+        let mutant = origin.mutant
         var scenario = try Scenario.load(path: origin.file, overrides: overrides)
         var seed = origin.seed ?? scenario.seeds.first
         if draws { scenario = scenario.drawn(seed: seed) }
@@ -111,7 +114,7 @@ public struct ShrinkCommand: Sendable {
         scenario.about = "Shrunk from \(scenario.name.dropLast("-shrunk".count)): violates \(violated) with seed \(seed)."
         scenario.seeds = .list([seed])
         return Outcome(
-            scenario: scenario, seed: seed, violated: violated, before: before, after: Size(scenario), runs: search.used,
+            scenario: scenario, seed: seed, mutant: mutant, violated: violated, before: before, after: Size(scenario), runs: search.used,
             isMinimal: isMinimal)
     }
 }

@@ -51,7 +51,7 @@ package struct WhyCommand {
     /// - Throws: when the scenario cannot be read, its run is too large for the budget or ends the process, or nothing can be written.
     package func run(progress: @escaping (Progress) -> Void = { _ in }) throws(ScenarioError) -> Answer {
         var command = self
-        (command.file, command.seed) = try RunDirectory.origin(of: file, seed: seed)
+        (command.file, command.seed, command.mutant) = try RunDirectory.origin(of: file, seed: seed, mutant: mutant)
         return try command.answer(progress: progress)
     }
 

@@ -148,7 +148,7 @@ extension ReportPage {
     /// They name the files beside the page, so they hold wherever its folder is moved.
     var commands: Fragment {
         let same = "scenario.toml --seed \(report.seed)"
-        let mistake = mutant.map { " --mutant \($0)" } ?? ""
+        let mistake = report.mutant.map { " --mutant \($0)" } ?? ""
         var steps: [(purpose: String, command: String)] = []
         if metrics.engine == .live {
             steps = [
@@ -160,13 +160,13 @@ extension ReportPage {
             steps = [("Run exactly this again:", "patina sim run \(same)\(mistake)")]
         }
         if report.valid {
-            if mutant == nil {
+            if report.mutant == nil {
                 steps.append(("Simulate many seeds, until one fails:", "patina sim swarm scenario.toml --seeds 200 --out swarm"))
             }
         } else if failed.contains(where: { report.checks[$0].name != SimulationReport.idleFaultsCheck }) {
             let condition = metrics.engine == .live ? ", if the simulated run fails too" : ""
             if metrics.engine == .sim, recorder.violation.moment != nil {
-                steps.append(("Stop at the violation and see what each node knows:", "patina sim replay . --until violation\(mistake)"))
+                steps.append(("Stop at the violation and see what each node knows:", "patina sim replay . --until violation"))
             }
             steps += [
                 ("Find the event that made the failure likely\(condition):", "patina sim why \(same)\(mistake) --out why"),

@@ -11,8 +11,6 @@ package struct ReportPage {
     package let recorder: RunRecorder
     /// Why a live run says nothing; empty when it does, and for simulated ones.
     package var shortcomings: [String] = []
-    /// The name of the mistake that the nodes were given.
-    package var mutant: String?
 
     package init(report: SimulationReport, scenario: Scenario, metrics: MetricsDocument, recorder: RunRecorder, shortcomings: [String] = [])
     {
@@ -42,7 +40,7 @@ package struct ReportPage {
             ("trace hash", report.traceHash.isEmpty ? "none: a live run" : .code(report.traceHash)),
             ("scenario hash", .code(report.scenarioHash)),
         ]
-        if let mutant { facts.append(("mutant", "\(mutant): a mistake that the nodes were given on purpose")) }
+        if let mutant = report.mutant { facts.append(("mutant", "\(mutant): a mistake that the nodes were given on purpose")) }
         return "<dl id=\"facts\">\(facts.map { name, value -> Fragment in "<dt>\(name)</dt><dd>\(value)</dd>" })</dl>\n"
     }
 

@@ -1,24 +1,31 @@
 import Synchronization
 
-/// What SIGHUP asks for: that files which have changed are read again. Does nothing before everything is open, nor while it closes.
+/// What SIGHUP asks for: that files which have changed are read again. That waits until everything is open, and is not done
+/// while it closes.
 final class Reloader: Sendable {
     private struct State {
         var work: (@Sendable () async -> Void)?
         var isRunning = false
-        /// Asked for while one was running, which may have read its files already.
+        /// Asked for during the start or another reload, which may have read their files already.
         var isWanted = false
     }
 
     private let state = Mutex(State())
 
-    func begin(_ work: @escaping @Sendable () async -> Void) { state.withLock { $0.work = work } }
+    func begin(_ work: @escaping @Sendable () async -> Void) {
+        let isWanted = state.withLock { state in
+            state.work = work
+            return state.isWanted
+        }
+        if isWanted { reload() }
+    }
 
     func end() { state.withLock { $0.work = nil } }
 
     func reload() {
         let work = state.withLock { state -> (@Sendable () async -> Void)? in
-            state.isWanted = state.isRunning
-            guard !state.isRunning, let work = state.work else { return nil }
+            state.isWanted = state.isRunning || state.work == nil
+            guard !state.isWanted, let work = state.work else { return nil }
             state.isRunning = true
             return work
         }

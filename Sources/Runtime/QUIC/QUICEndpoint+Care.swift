@@ -109,7 +109,8 @@ extension QUICEndpoint {
     /// and those in which the library repeats the first packet of one. `attemptsPerMinute` still holds.
     func endPauses(towards address: Address) {
         loop.preconditionCurrent()
-        guard !isClosing, let peer = peers[address] else { return }
+        // An attempt that finds no room would drop what waits.
+        guard !isClosing, let peer = peers[address], counters.connections < configuration.connections else { return }
         (peer.failures, peer.notBefore) = (0, .zero)
         if let retry = peer.retry.take() {
             retry.cancel()
@@ -119,8 +120,8 @@ extension QUICEndpoint {
         let sleeper = peer.connections.first {
             $0.role == .client && !$0.hasCompleted && $0.keeping.heardAt == .zero && now - $0.startedAt > Self.unansweredAttempt
         }
-        // Who is called back was there a moment ago, and an attempt that finds no room would drop what waits.
-        guard let sleeper, peer.callBack == nil, counters.connections < configuration.connections else { return }
+        // Who is called back was there a moment ago.
+        guard let sleeper, peer.callBack == nil else { return }
         // The new one first: with the last connection goes all that waits for one.
         let before = peer.connections.count
         connect(peer)

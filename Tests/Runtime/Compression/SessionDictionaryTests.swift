@@ -13,11 +13,11 @@ import Testing
         let server: CompressionEnd
         private(set) var greeting: [UInt8] = []
 
-        init(client: [UInt8]?, server: [UInt8]?, serverReadsMentions: Bool = true) {
+        init(client: [UInt8]?, server: [UInt8]?, serverReadsMentions: Bool = true, serverKnowsClient: Bool = true) {
             self.client = CompressionEnd(1, files: DictionaryFiles(chosen: client))
             self.server = CompressionEnd(2, files: DictionaryFiles(chosen: server))
             self.client.meet(self.server.record, readsMentions: serverReadsMentions)
-            self.server.meet(self.client.record)
+            if serverKnowsClient { self.server.meet(self.client.record) }
             self.client.compression.opened(SessionID(.node, 0), with: self.server.record.address)
             self.server.compression.opened(SessionID(.peer, 0), with: self.client.record.address)
             let envelope = Envelope(cluster: 0, kind: .sync).writer().bytes
@@ -53,6 +53,17 @@ import Testing
         let talk = Talk(client: Self.one, server: Self.one)
         talk.ask([3])
         #expect(4 * talk.answer(rows).count <= rows.count)
+    }
+
+    @Test("sessions: a client at another address gets packed digits once it has mentioned a dictionary", arguments: [one, nil])
+    func calledFromElsewhere(server: [UInt8]?) {
+        let talk = Talk(client: Self.one, server: server, serverKnowsClient: false)
+        var source = DiscoveryRows(hosts: 30, hasRandomIDs: true)
+        let rows = source.answer(rows: 20)
+        func isPacked(_ piece: [UInt8]) -> Bool { piece[2] & 0x80 != 0 }
+        #expect(!isPacked(talk.answer(rows)))
+        talk.ask([3])
+        #expect(isPacked(talk.answer(rows)))
     }
 
     @Test(

@@ -96,6 +96,49 @@ import Testing
         }
     }
 
+    @Test("return: a handshake that was answered is left alone")
+    func backWhenAnswered() async throws {
+        let a = try await TestPeer.start { $0.connectTimeout = .seconds(60) }
+        let b = try await TestPeer.start { $0.halfOpenBeforeRetry = 0 }
+        let (client, server) = (a.address, b.address)
+        // Of what the server says, only a Retry gets through.
+        let gate = try await LoopbackSocket.open { socket, bytes, sender in
+            if sender == client { socket.send(bytes, to: server) } else if bytes[0] & 0xB0 == 0xB0 { socket.send(bytes, to: client) }
+        }
+        let target = gate.address
+        try await withPeers([a, b]) {
+            try await a.on { $0.sendMessage(to: target, [1]) }
+            try await expectSoon("it is answered") { try await a.counters.packetsReceived > 0 }
+            try await Task.sleep(for: .seconds(1))
+            try await a.on { $0.endPauses(towards: target) }
+            let counters = try await a.counters
+            #expect(counters.connectsStarted == 1 && counters.connections == 1 && counters.handshakesCompleted == 0)
+        }
+        try await gate.close()
+    }
+
+    @Test("return: where there is no room for a connection the pause goes on, and nothing is dropped")
+    func backWithoutRoom() async throws {
+        let a = try await TestPeer.start {
+            ($0.connectTimeout, $0.backoffMinimum, $0.backoffMaximum, $0.connections) = (.seconds(5), .seconds(600), .seconds(600), 1)
+        }
+        let other = try await TestPeer.start()
+        let target = try await vacantAddress()
+        try await withPeers([a, other]) {
+            try await a.on { $0.sendMessage(to: target, [1]) }
+            try await expectSoon("the peer is lost") { a.recorder.state.peersLost == [target] }
+            try await expectSoon("there is room") { try await a.counters.connections == 0 }
+            try await a.on { $0.sendMessage(to: other.address, [2]) }
+            try await expectSoon("the room is taken") { other.recorder.state.messages == [[2]] }
+            let waits = try await a.on { endpoint in
+                endpoint.sendMessage(to: target, [3])
+                endpoint.endPauses(towards: target)
+                return endpoint.peers[target]?.hasWork
+            }
+            #expect(waits == true)
+        }
+    }
+
     @Test("idle: a connection that nobody uses stays, thanks to keep-alives")
     func keepAlive() async throws {
         let a = try await TestPeer.start { $0.idleTimeout = .milliseconds(600) }

@@ -36,7 +36,7 @@ def test_set_id(workspace: Workspace) -> None:
     set_id(first, 7)
     check_equal((own(first)["cluster_id"], stored_id(first), members_alive(first)), (7, [[7]], 1), "after another id")
     wait_until(lambda: members_alive(second) == 1, 20, "the old cluster was told goodbye")
-    check("member left" in second.log_text(), f"it was no goodbye\n{second.log_end()}")
+    wait_until(lambda: "member left" in second.log_text(), 10, "the log calls it a goodbye")
     for number, agent in enumerate((first, second)):
         agent.client().execute(["INSERT INTO rows (id, payload) VALUES (?, ?)", [number, "x" * 500]])
     check_equal(json.loads(stream.readline())["change"][2], [0], "the subscription goes on")

@@ -54,7 +54,7 @@ def test_the_address_follows_the_file(workspace):
         return f"127.0.0.2:{first.gossip_port}" in run([workspace.patina, "--admin-path", second.admin, "cluster", "members"]).stdout
 
     wait_until(knows, 20, f"the other agent knows the new address\n{first.log_end()}")
-    check("used from the next start on: [log]" in first.log_text(), f"a change that needs a restart is named\n{first.log_end()}")
+    wait_until(lambda: "used from the next start on: [log]" in first.log_text(), 10, "a change that needs a restart is named")
     reload = [workspace.patina, "--admin-path", first.admin, "reload"]
     for is_named in (True, False):
         done = run(reload)
@@ -91,8 +91,13 @@ def test_a_pause_is_no_lag(workspace):
     finally:
         os.kill(second.process.pid, signal.SIGCONT)
     wait_until(lambda: second.client().scalar("SELECT count(*) FROM t") == 10, 20, "the rows are there")
-    first.client().execute("INSERT INTO t VALUES (100, 'new')")
-    wait_until(lambda: status(second)["p99_lag"] > 0, 10, "a new row counts")
+
+    # A row does not count while its writer is still suspected.
+    def counts() -> bool:
+        first.client().execute("INSERT INTO t SELECT max(id) + 1, 'new' FROM t")
+        return status(second)["p99_lag"] > 0
+
+    wait_until(counts, 10, "a new row counts")
     check_equal(second.client().request("GET", "/v1/health?p99_lag=2").status, 200, f"health after a pause: {status(second)}")
 
 

@@ -54,7 +54,7 @@ def test_followed_queries_that_fail(workspace: Workspace) -> None:
     check("malformed JSON" in json.dumps(failing.events[-1]), f"the reason is told: {failing.events}")
     check_equal([other.count("change"), updates.count("notify")], [1, 1], "what the others heard")
     check(not endless.events and not endless.has_ended, f"the endless one has no answer yet: {endless.events}")
-    check("a followed query ended" in agent.log_text(), f"the log says so\n{agent.log_end()}")
+    wait_until(lambda: "a followed query ended" in agent.log_text(), 10, "the log says so")
     # A history that was thrown away would be refused.
     back = Follower(loop, agent, f"/v1/subscriptions/{other.stream.headers['corro-query-id']}?from=1", method="GET")
     loop.run(10, lambda: back.stream.status)

@@ -129,12 +129,14 @@ def play_http(client, port, setup):
                 load(client, changes[step["change"]])
                 time.sleep(0.2)
                 continue
-            timer = None
+            timer, began = None, time.monotonic()
             if "change" in step:
                 timer = threading.Timer(step["after_ms"] / 1000, load, (client, changes[step["change"]]))
                 timer.start()
             answer = ask(port, step, memory)
             if timer:
+                # The change is timed from before the request, and so is the answer.
+                answer = (*answer[:3], 1000 * (time.monotonic() - began))
                 timer.join()
             differences += http_differences(step, answer)
         if differences:

@@ -284,7 +284,8 @@ def test_destinations(workspace):
     destination.unlink()
     wait_until(destination.exists, 20, "the file that was deleted")
     destination.write_text("by hand")
-    wait_until(lambda: "was changed by hand" in agent.log_text(), 20, "the log says that the file was edited")
+    # An edit in the moment after the file was made is taken for the agent's own, so it is repeated.
+    wait_until(lambda: os.utime(destination) or "was changed by hand" in agent.log_text(), 20, "the log says that the file was edited")
     check_equal(destination.read_text(), "by hand", "the file that was edited")
     agent.cli("reload")
     wait_until(lambda: destination.read_text() == "n\n0\n", 5, "the file after a reload")

@@ -119,6 +119,8 @@ Deno.test("Chromium", async (test) => {
       const heard = new Promise((resolve) => channel.onmessage = resolve);
       watch(0, 0);
       await heard;
+      // A stream without its first rows does not leave, and the other tab would be forgotten meanwhile.
+      while (views.length === 0) await new Promise((resolve) => setTimeout(resolve, 10));
       channel.postMessage({ tab: 2, held: 4, fixed: 0, waiting: 1, isUrgent: true, rank: 0 });`);
     // It has left its place to the other, and come back.
     await tab.until("views.length === 1 && asked.length === 2");
@@ -163,6 +165,7 @@ Deno.test("Chromium", async (test) => {
     const shows = (pattern: RegExp) =>
       tab.until(`[...root.querySelectorAll("p")].filter((p) => ${pattern}.test(p.textContent)).length === 20`);
     await shows(/^1$/);
+    await tab.until(`root.firstChild.textContent === "1"`);
     await tab.run("render(0);");
     await writer.execute("INSERT INTO notes (id) VALUES (2)");
     await shows(/^1,2$/);

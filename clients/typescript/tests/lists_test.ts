@@ -68,7 +68,9 @@ Deno.test("a list of agents", async (test) => {
     await rejects(client.execute(count("own"), [], { key: "own" }), { name: "ConnectionError" });
     const [begin] = await take(anew, 1);
     match(`${begin.type === "begin" && begin.reason}`, /is gone, and .* is followed now/);
-    equal(await take(live, 1), [[{ id: 1 }]]);
+    // It may have moved before the row was written.
+    const [moved] = await take(live, 1);
+    equal(moved.length > 0 ? [moved] : await take(live, 1), [[{ id: 1 }]]);
 
     await first.restart();
     equal((await waiting).flat().map((event) => event.type), ["insert", "insert"]);

@@ -34,11 +34,19 @@ struct RunDirectory {
             seed = try document.required("seed").whole()
             // Only the report of a live run has these.
             if document["shortcomings"] == nil {
-                let mutant = try document["mutant"].flatMap { Mutant(rawValue: try $0.string()) }
+                let mutant = try document["mutant"].map { field in
+                    let name = try field.string()
+                    guard let mutant = Mutant(rawValue: name) else {
+                        throw ScenarioError(file: file, line: nil, message: "the run had the mutant \"\(name)\", which this build has not")
+                    }
+                    return mutant
+                }
                 return (seed, mutant, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
             }
         } catch let failure as FileAccess.Failure {
             throw ScenarioError(file: file, line: nil, message: "the report cannot be read: \(failure.reason)")
+        } catch let error as ScenarioError {
+            throw error
         } catch {
             throw ScenarioError(file: file, line: nil, message: "no report of a run: \(error)")
         }

@@ -1,6 +1,6 @@
-import PatinaProtocol
 import Testing
 
+@testable import PatinaProtocol
 @testable import PatinaStore
 
 /// Tables that an operator has paused: what waits, who learns of it, and what is shown when they go on.
@@ -40,6 +40,17 @@ struct PauseTests {
         for event in ["INSERT", "UPDATE"] {
             try store.connection.execute("CREATE TEMP TRIGGER spy_\(event) AFTER \(event) ON t BEGIN INSERT INTO seen VALUES (new.v); END")
         }
+    }
+
+    @Test("pause: a node tells it from a resumption and from other writes, also when it replaces an earlier one")
+    func known() throws {
+        let harness = StoreHarness("pause-known")
+        let (store, _, _) = try stores(harness)
+        let outcomes = [
+            try store.run("INSERT INTO t VALUES (1, 'a')"), try store.pause("t", host: "a"), try store.pause("t", host: "a"),
+            try #require(try store.resume("t")),
+        ]
+        #expect(outcomes.map { $0.chunks.map { PauseSwitches.thrown(by: $0.body) } } == [[nil], [.pause], [.pause], [.resumption]])
     }
 
     @Test("pause: changes of others wait, whole; other tables and local writes go on; another node resumes", arguments: [nil, 3_600])

@@ -14,8 +14,14 @@ struct CopyTaker: Sendable {
     struct Part: Sendable {
         let giver: MemberRecord
         let copy: UInt64
+        /// What was lacking when it began; `CopyLimits.wants` at most.
+        let wants: [ReadRequest.Want]
         var bytes: UInt64 = 0
         var progressedAt: Instant
+
+        func isOvertaken(by ledger: VersionLedger) -> Bool {
+            wants.allSatisfy { ledger[$0.actor]?.incomplete(in: $0.versions).isEmpty == true }
+        }
     }
 
     var phase = Phase.idle
@@ -26,6 +32,8 @@ struct CopyTaker: Sendable {
     var tried: [ActorID] = []
     /// One of them was busy.
     var metBusyGiver = false
+    /// A table was paused since the copy began: if that is refused, the next one need not be.
+    var metPause = false
     var notBefore = Instant.zero
     /// Counts the copies that were begun: answers of the store about earlier ones are stale.
     var attempt: UInt64 = 0
@@ -157,8 +165,10 @@ extension Sync {
             }
         case (.asking(id, let limit), .offer(let copy, let offset, let databaseBytes)):
             if offset == 0 {
+                guard case .copying(let needs) = own[index].state else { preconditionFailure("the session of a copy is copying") }
                 taker.attempt += 1
-                taker.part = CopyTaker.Part(giver: server, copy: copy, progressedAt: now)
+                taker.metPause = false
+                taker.part = CopyTaker.Part(giver: server, copy: copy, wants: needs.all(limit: CopyLimits.wants), progressedAt: now)
             }
             guard let part = taker.part, part.copy == copy, part.bytes == offset else {
                 throw MalformedInput("the rest of a copy of which the beginning is not here")
@@ -211,6 +221,8 @@ extension Sync {
         if let session { reset(session, now: now, into: &outputs) }
     }
 
+    private static let overtaken = "versions have brought everything meanwhile"
+
     /// An own session is over.
     ///
     /// - Parameter isThrough: it did not break, and was not refused.
@@ -221,13 +233,14 @@ extension Sync {
             if taker.part == nil { pauseCopies(for: CopyLimits.pause, now: now) }
         } else if taker.phase == .idle, taker.sought == session.server.actor {
             taker.detour = nil
-            if isThrough, taker.part != nil { dropPart("versions have brought everything meanwhile", into: &outputs) }
+            if isThrough, taker.part != nil { dropPart(Self.overtaken, into: &outputs) }
         }
     }
 
-    /// With every round: gives up what does not get on.
-    mutating func tendTaking(now: Instant, into outputs: inout [Output]) {
+    /// With every round: gives up what does not get on, or is not needed any more.
+    mutating func tendTaking(now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
         if let detour = taker.detour, now >= detour.until { taker.detour = nil }
+        if taker.phase == .idle, taker.part?.isOvertaken(by: ledger) == true { dropPart(Self.overtaken, into: &outputs) }
         guard let part = taker.part, now - part.progressedAt >= CopyLimits.stall else { return }
         let reason = "nothing has come from \(part.giver.address) for \(CopyLimits.stall.components.seconds) s"
         abandonCopy(reason, pause: CopyLimits.pause, now: now, into: &outputs)
@@ -255,7 +268,7 @@ extension Sync {
                 pauseCopies(for: CopyLimits.pause, now: now)
                 outputs.append(.copyNews(.installed(giver: giver.address, bytes: bytes)))
             } else {
-                pauseCopies(for: CopyLimits.longPause, now: now)
+                pauseCopies(for: taker.metPause ? CopyLimits.pause : CopyLimits.longPause, now: now)
                 outputs.append(.copyNews(.abandoned(reason: result.failure)))
             }
             // For the tail, or for everything.

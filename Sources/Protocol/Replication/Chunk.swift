@@ -1,7 +1,7 @@
 /// A piece of one transaction as it travels: the cells with sequence numbers `sequences` of version `version` of `actor`.
 ///
 /// A transaction that fits a message is one chunk with `sequences == 0...lastSequence`. The body is the encoding of
-/// `RowChange`s by `ChangesetCodec`; only the store opens it, everything else forwards it as it came. A chunk may hold
+/// `RowChange`s by `ChangesetCodec`; the store opens it, and everything else forwards it as it came. A chunk may hold
 /// fewer cells than its range says, even none: cells that later versions have overwritten need not travel any more.
 public struct Chunk: Hashable, Sendable {
     public var id: ChunkID

@@ -44,7 +44,7 @@ extension Sync {
             guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
                 throw MalformedInput("chunk \(chunk.id), which was not asked for")
             }
-            if chunk.ties == .none || catchUp.isOverflown {
+            if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && PauseSwitches.thrown(by: chunk.body) == .pause {
                 outputs.append(.arrived(chunk))
             } else {
                 catchUp.hold(chunk, from: own[index].id, now: now)
@@ -244,7 +244,11 @@ extension Sync {
     mutating func keep(_ chunk: Chunk, ledger: VersionLedger, now: Instant) -> Bool {
         guard !catchUp.isOverflown else { return false }
         let isBehind = own.contains { $0.isFarBehind && $0.isFetching } || (isNewcomer && lacksHistory(of: chunk.id, ledger))
-        guard isBehind, !catchUp.isFull else { return false }
+        guard isBehind || !catchUp.isEmpty else { return false }
+        let thrown = PauseSwitches.thrown(by: chunk.body)
+        if thrown == .pause { taker.metPause = true }
+        // A pause has to hold for what is being caught up with. A resumption stays with whatever is kept back: the mend may be among it.
+        guard thrown == .resumption || isBehind && thrown == nil, !catchUp.isFull else { return false }
         catchUp.hold(chunk, from: nil, now: now)
         return true
     }

@@ -253,7 +253,7 @@ public struct Sync: ~Copyable {
         restUntil.removeAll { $0.until <= now }
         levelPeers.age(to: now, sessions: own)
         if copies {
-            tendTaking(now: now, into: &outputs)
+            tendTaking(now: now, ledger: context.ledger, into: &outputs)
             tendGiving(now: now, into: &outputs)
         }
         if own.count < limits.ownSessions, now >= earliestRound, !taker.excludesVersions, !chaos.point(.roundSkipped),

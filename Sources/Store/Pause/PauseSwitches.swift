@@ -5,21 +5,13 @@ extension MemberFeatures {
     package static let pauses = MemberFeatures(rawValue: 1 << 4)
 }
 
-/// The replicated table that says which tables are paused (`docs/pausing.md`). A database gets it with the first pause that it hears of.
-///
-/// Each pause is a row with a key of its own, and to resume is to delete those that one knows. So a pause holds whatever the node that
-/// throws it has missed: with one row for a table it would lose against an older resumption that has a greater column version.
-package enum PauseSwitches {
-    package static let table = "__patina_pauses"
-
+/// A database gets the table with the first pause that it hears of.
+extension PauseSwitches {
     /// Can get no further column: a pause would wait for it at every earlier build.
     static let definition = """
         CREATE TABLE \(table) (name TEXT NOT NULL, id TEXT NOT NULL, since INTEGER NOT NULL DEFAULT 0, host TEXT NOT NULL DEFAULT '',
             PRIMARY KEY (name, id)) WITHOUT ROWID
         """
-
-    /// How the body of a chunk begins that has rows of this table alone.
-    static let heading = [ChangesetCodec.format, 1, UInt8(table.utf8.count)] + Array(table.utf8)
 
     /// Tables that can be paused at once: more than clusters have.
     static let limit = 4_096

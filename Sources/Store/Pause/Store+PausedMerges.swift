@@ -25,7 +25,8 @@ extension Store {
         var rest: [Chunk] = []
         for var chunk in chunks where !PauseSwitches.isThrown(by: chunk.body) {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), heldTables(of: chunk).isEmpty {
-                refusals.append(RefusedChunk(id: chunk.id, reason: "its sender has paused a table of it, which is not paused here"))
+                refusals.append(
+                    RefusedChunk(id: chunk.id, reason: "its sender has paused a table of it, and this node has not: sync brings it later"))
             } else {
                 rest.append(chunk)
             }

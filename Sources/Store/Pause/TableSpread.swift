@@ -39,7 +39,8 @@ package struct TableSpread: Hashable, Sendable {
 
     /// What an operator should know; nil when the table flows.
     package var problem: String? {
-        let waiting = "\(waitingVersions) transactions of other nodes wait here" + (isOverflown ? ", and more at their writers" : "")
+        let subject = waitingVersions == 1 ? "1 transaction of another node waits" : "\(waitingVersions) transactions of other nodes wait"
+        let waiting = "\(subject) here" + (isOverflown ? ", and more at their writers" : "")
         switch state {
         case .flowing: return nil
         case .paused(let pause):

@@ -94,6 +94,40 @@ import Testing
         #expect(pair.taker.sync.taker.sought == nil)
     }
 
+    @Test("copy: what has come is dropped once others have brought all versions, and not before", arguments: [1, 2] as [UInt64])
+    func overtaken(first: UInt64) {
+        let pair = CopyPair()
+        pair.cutAt = 5_000
+        pair.talk()
+        pair.taker.context.ledger.apply(.completed(Sample.actor(1), versions: first...1_000_000))
+        pair.pass(.seconds(20), atTaker: true)
+        #expect((pair.news.last == .abandoned(reason: "versions have brought everything meanwhile")) == (first == 1))
+        #expect((pair.taker.sync.taker.sought == nil) == (first == 1))
+    }
+
+    @Test("copy: a pause overtakes it and a resumption does not; one that is refused for that bars no other for long")
+    func paused() {
+        func change(_ version: UInt64, table: String = PauseSwitches.table, causalLength: UInt64) -> Chunk {
+            let sentinel = RowChange.Sentinel(columnVersion: causalLength, sequence: 0)
+            let row = RowChange(table: 0, key: [1, 9, 7], causalLength: causalLength, sentinel: sentinel, cells: [])
+            return Sample.chunk(2, version, body: ChangesetCodec.encode(Changeset(tables: [.init(name: table, columns: [])], rows: [row])))
+        }
+        let pair = CopyPair()
+        var kept: [Bool] = []
+        pair.interfere = { [unowned pair] task in
+            if case .write(offset: 0, _) = task {
+                kept = [change(1, causalLength: 1), change(2, table: "t", causalLength: 1), change(3, causalLength: 2)].map {
+                    pair.taker.sync.keep($0, ledger: VersionLedger(), now: pair.taker.now)
+                }
+            }
+            return task == .install ? .refused("a table is paused") : nil
+        }
+        pair.talk()
+        #expect(kept == [false, true, true])
+        #expect(pair.news.last == .abandoned(reason: "a table is paused"))
+        #expect(pair.taker.sync.taker.notBefore == pair.taker.now + CopyLimits.pause)
+    }
+
     @Test("copy: a store that fails at any step leaves it to versions", arguments: 0..<4)
     func failing(step: Int) {
         let pair = CopyPair()

@@ -1,4 +1,4 @@
-// Goal: no SIGHUP is lost, whenever it comes.
+// Goal: a SIGHUP that comes while the doors open is not lost.
 // Method: the reloader alone, with work that says that it was done.
 
 import Testing

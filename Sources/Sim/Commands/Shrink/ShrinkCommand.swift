@@ -38,7 +38,7 @@ public struct ShrinkCommand: Sendable {
     public struct Outcome: Sendable {
         public var scenario: Scenario
         public var seed: UInt64
-        /// The mistake without which it does not fail.
+        /// The mistake that all nodes had in these runs.
         public var mutant: Mutant?
         public var violated: String
         public var before: Size

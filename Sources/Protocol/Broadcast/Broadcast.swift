@@ -7,7 +7,7 @@
 /// A chunk is passed on at first sight, before the store has answered, and even when the queue before the store is full:
 /// one slow disk must not cut off everybody below it in the tree. But only the store's answer makes a chunk *known*, so
 /// whatever the store refused, failed to write or never saw is taken again from the next copy that comes.
-public struct Broadcast: ~Copyable {
+public struct Broadcast {
     /// The deadlines of broadcast.
     public enum Timer: Hashable, Sendable {
         /// Collected announcements are due.

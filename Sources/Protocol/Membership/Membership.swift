@@ -14,7 +14,7 @@
 /// cut that has healed do not bury each other's members; of large lists only the differences are sent (`ListDifference`); when many
 /// members arrive at once, the news goes along a tree and not by gossip (`Crowd`); a member that cannot keep up with
 /// gossip says so and is spared (`Pace`); where suspicions keep being wrong, two probes have to fail (`Wariness`).
-public struct Membership: ~Copyable {
+public struct Membership {
     /// Everything that can happen to the machine.
     public enum Event: Hashable, Sendable {
         case started

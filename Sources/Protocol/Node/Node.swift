@@ -12,7 +12,7 @@
 /// 8. The engine is told what else is new (`News`), so that it need not look.
 ///
 /// No machine calls another; what one wants of another passes through here, as a value.
-public struct Node: ~Copyable {
+public struct Node {
     /// The node's own deadlines.
     public enum Timer: Hashable, Sendable {
         /// The members changed a moment ago: persist them.

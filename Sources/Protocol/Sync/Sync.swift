@@ -9,7 +9,7 @@
 ///
 /// Source: anti-entropy after Demers et al., 1987; heads and gaps as in Corrosion; sketches and buckets instead of a full vector
 /// are our deviation, because the cost should follow what differs.
-public struct Sync: ~Copyable {
+public struct Sync {
     /// The deadlines of sync.
     public enum Timer: Hashable, Sendable {
         /// The next round is due.

@@ -30,7 +30,7 @@ final class NodeDriver: @unchecked Sendable {
         var dictionaries = DictionaryFiles()
     }
 
-    struct Running: ~Copyable {
+    struct Running {
         var node: Node
         let transport: any Transport
         let writer: WriterThread

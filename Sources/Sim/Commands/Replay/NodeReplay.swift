@@ -6,7 +6,7 @@ import PatinaSimScenario
 ///
 /// It goes on after a difference as long as that is possible. The node then knows other things than the one that was recorded, so
 /// more differences follow, until an event comes that cannot happen to it.
-public struct NodeReplay: ~Copyable {
+public struct NodeReplay {
     /// One event, and what came of it then and now.
     public struct Step: Sendable {
         /// Counts from 1.

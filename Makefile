@@ -11,6 +11,8 @@ RELEASE := .build/release/patina
 TESTS := .build/debug/patinaPackageTests.xctest --testing-library swift-testing
 # With colours in a terminal and none in a file, these would be two builds, each of which replaces the other.
 PLAIN := --no-color-diagnostics
+# Line tables are enough for backtraces. Full debug information, the index for editors and the default linker all slow down the build.
+DEBUGGING := $(PLAIN) --disable-index-store -debug-info-format none -Xswiftc -gline-tables-only -Xswiftc -use-ld=lld
 # The same bytes in whatever folder they are built. It would show in the debug information, in the names of the compiler's cached C modules,
 # and in the hash by which the compiler tells an object that is up to date.
 ANYWHERE := -Xswiftc -file-prefix-map -Xswiftc "$(CURDIR)=." \
@@ -26,14 +28,16 @@ WAITING := ^(IO|Logging|Runtime|Web|HTTP|Client|Templates|Services|Consul|Agent|
 WITHIN = SWIFT_BACKTRACE=enable=yes,threads=all,interactive=no timeout --foreground --verbose --signal=QUIT --kill-after=2m
 # Those of every client library, whether or not another fails.
 TEST_CLIENTS = failed=; for test in clients/*/test.sh; do PATINA="$(abspath $(RELEASE))" "$$test" || failed=yes; done; [ -z "$$failed" ]
+PHASE := PHASES=.build/phases.txt scripts/phase.sh
 # Has a folder of its own, because `make test` does not need it.
 SCHEMATHESIS := .venv/schemathesis-4.32.5
 PACKAGE = DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/run.py
 # Comes with the toolchain. The library has no `main`, because the fuzzer has one.
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
+COMMA := ,
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-.PHONY: help deps deps-build deps-packages build release demo packages test-packages test lint format unit e2e budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-store-beside bench-subscriptions bench-http bench-services bench-templates bench-operate fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
+.PHONY: help deps deps-build deps-packages build release demo packages test-packages test check lint format unit e2e e2e-debug budget measure test-clients test-scale test-random test-subscriptions soak soak-small test-upgrade test-api test-debian13 test-debian-unstable bench-store bench-store-beside bench-subscriptions bench-http bench-services bench-templates bench-operate fuzz fuzz-dns fuzz-http fuzz-openapi fuzz-scripts clean
 
 help: ## List every target
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,7 +55,7 @@ deps-packages:
 test-scale test-upgrade: deps
 
 build: deps ## Build everything for debugging
-	$(SWIFT) build $(PLAIN)
+	$(SWIFT) build $(DEBUGGING)
 
 release: deps-build ## Build the optimised executable, .build/release/patina
 	$(SWIFT) $(BUILD_RELEASE)
@@ -67,18 +71,29 @@ test-packages: packages ## Install, upgrade and purge them on hosts with bare De
 	@$(PACKAGE) --out .build-packages/again >/dev/null
 	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
 
-test: deps lint ## Run everything that must hold: lint, unit tests, end-to-end tests
-	$(SWIFT) build $(PLAIN) --build-tests
+test: deps ## Run everything that must hold: lint, unit tests, end-to-end tests
+	@mkdir -p .build && rm -f .build/phases.txt
+	@$(PHASE) lint $(MAKE) --no-print-directory lint
+	@$(PHASE) 'debug build' $(SWIFT) build $(DEBUGGING) --build-tests
 # Much of the release build keeps one core busy, and tests that wait none: they go side by side. Those that wait come first, and have
 # precedence; the others share the cores with the compiler, which would be left with one of them for minutes if it came last.
-	@nice -n 19 bash -c '$(SWIFT) $(BUILD_RELEASE) && $(SWIFT) $(BUILD_BUDGET)' >.build/release.log 2>&1 & release=$$!; \
+	@$(PHASE) 'release build (in parallel)' nice -n 19 bash -c '$(SWIFT) $(BUILD_RELEASE) && $(SWIFT) $(BUILD_BUDGET)' >.build/release.log 2>&1 & release=$$!; \
 	trap 'kill $$release 2>/dev/null || true' EXIT; \
-	$(WITHIN) 15m $(TESTS) --no-parallel --filter '$(WAITING)'; \
-	$(WITHIN) 45m nice -n 19 $(TESTS) --skip '$(WAITING)'; \
+	$(PHASE) 'unit tests with I/O' env $(WITHIN) 15m $(TESTS) --no-parallel --filter '$(WAITING)'; \
+	$(PHASE) 'other unit tests' env $(WITHIN) 45m nice -n 19 $(TESTS) --skip '$(WAITING)'; \
 	echo 'Building the optimised executable'; \
 	wait $$release || { cat .build/release.log; exit 1; }
-	python3 scripts/e2e/run.py --jobs 2 --patina $(RELEASE) --debug-patina $(DEBUG)
-	@$(TEST_CLIENTS)
+	@$(PHASE) 'end-to-end tests' python3 scripts/e2e/run.py --jobs 2 --patina $(RELEASE) --debug-patina $(DEBUG)
+	@$(PHASE) 'client libraries' bash -c '$(TEST_CLIENTS)'
+	@echo && cat .build/phases.txt
+
+check: deps ## Build and run only the named test targets (SUITE=Store or SUITE=Store,Feeds; FILTER=regex picks tests)
+	@[ -n "$(SUITE)" ] || { echo 'make check: name a folder of Tests, for example: make check SUITE=Store' >&2; exit 1; }
+	@for suite in $(subst $(COMMA), ,$(SUITE)); do grep -q "name: \"$${suite}Tests\"" Package.swift || \
+		{ echo "make check: Package.swift has no test target $${suite}Tests" >&2; exit 1; }; done
+	@PATINA_SUITE=$(SUITE) scripts/phase.sh build $(SWIFT) build $(DEBUGGING) --product patinaPackageTests
+	@scripts/phase.sh tests $(TESTS) $(if $(FILTER),--filter '$(FILTER)') \
+		$$(printf '%sTests.\n' $(subst $(COMMA), ,$(SUITE)) | grep -qE '$(WAITING)' && echo --no-parallel)
 
 lint: deps ## Check the formatting of all Swift files, and the Python files that ruff.toml does not leave out
 	$(SWIFT) format lint --strict --recursive --parallel $(FORMATTED)
@@ -88,14 +103,18 @@ format: ## Format all Swift files in place
 	$(SWIFT) format --in-place --recursive --parallel $(FORMATTED)
 
 unit: deps ## Run the unit tests alone
-	$(SWIFT) build $(PLAIN) --build-tests
-	$(SWIFT) test $(PLAIN) --skip-build --skip '$(WAITING)'
-	$(SWIFT) test $(PLAIN) --skip-build --no-parallel --filter '$(WAITING)'
+	$(SWIFT) build $(DEBUGGING) --build-tests
+	$(SWIFT) test $(DEBUGGING) --skip-build --skip '$(WAITING)'
+	$(SWIFT) test $(DEBUGGING) --skip-build --no-parallel --filter '$(WAITING)'
 
 e2e: deps release ## Run the end-to-end tests alone (ONLY=name picks some; see scripts/e2e/run.py --list)
 	$(SWIFT) $(BUILD_BUDGET)
-	$(SWIFT) build $(PLAIN) --product patina
+	$(SWIFT) build $(DEBUGGING) --product patina
 	python3 scripts/e2e/run.py --patina $(RELEASE) --debug-patina $(DEBUG) $(ONLY)
+
+e2e-debug: deps ## Run end-to-end tests against the debug executable, which builds much faster (ONLY=name picks some)
+	$(SWIFT) build $(DEBUGGING) --product patina
+	python3 scripts/e2e/run.py --patina $(DEBUG) $(ONLY)
 
 budget: deps ## Compare what rows, events and requests cost with Tests/Budget/figures.json (OPTIONS=--write makes that the budget)
 	$(SWIFT) $(BUILD_BUDGET)
@@ -153,7 +172,7 @@ test-random: deps ## Run 100,000 random schemas and workloads beside plain SQLit
 	$(SWIFT) run $(OPTIMISED) random-queries $(or $(QUERIES),50000)
 	$(SWIFT) run $(OPTIMISED) random-cases $(or $(RIGHTS),2000) rights
 	$(SWIFT) run $(OPTIMISED) random-queries $(or $(QUERIES),50000) rights
-	CRASH_POINTS=5000 $(SWIFT) test $(PLAIN) --filter 'SimTests\.CrashPointTests'
+	CRASH_POINTS=5000 $(SWIFT) test $(DEBUGGING) --filter 'SimTests\.CrashPointTests'
 
 test-debian13: ## Run the tests of QUIC and a scenario on real agents with the libraries of Debian 13
 	@scripts/install-dependencies.sh mmdebstrap
@@ -195,10 +214,10 @@ fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever rea
 	python3 scripts/fuzz/decoders.py --program .build/fuzz/release/fuzz --runs $(or $(RUNS),1250000) $(ONLY)
 
 fuzz-dns: deps ## Answer a million mutated DNS packets
-	DNS_FUZZ_PACKETS=1000000 $(SWIFT) test $(PLAIN) --filter 'DNSTests\..*fuzz'
+	DNS_FUZZ_PACKETS=1000000 $(SWIFT) test $(DEBUGGING) --filter 'DNSTests\..*fuzz'
 
 fuzz-http: deps ## Send a million random and mutated requests, cut at random places, to the HTTP/1.1 and HTTP/2 sessions
-	WEB_FUZZ_CONNECTIONS=235000 $(SWIFT) test $(PLAIN) --filter 'WebTests\.FuzzTests'
+	WEB_FUZZ_CONNECTIONS=235000 $(SWIFT) test $(DEBUGGING) --filter 'WebTests\.FuzzTests'
 
 fuzz-openapi: deps release $(SCHEMATHESIS) ## Send requests that are drawn from /v1/openapi.json to an agent (OPTIONS="--examples 1000")
 	@PYTHONPATH=$(SCHEMATHESIS) .venv/bin/python3 scripts/fuzz/openapi.py --patina $(RELEASE) $(OPTIONS)
@@ -207,7 +226,7 @@ $(SCHEMATHESIS): | deps
 	@.venv/bin/python3 -m pip install --quiet --disable-pip-version-check --target $@ $(subst -,==,$(notdir $@))
 
 fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits
-	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test $(PLAIN) --filter 'RhaiTests\.ScriptFuzzTests'
+	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test $(DEBUGGING) --filter 'RhaiTests\.ScriptFuzzTests'
 
 clean: ## Delete what was built, and the Python environment
 	rm -rf .build .build-previous Benchmarks/.build .venv dist runs

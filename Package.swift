@@ -237,3 +237,9 @@ if Context.environment["PATINA_FUZZ"] != nil {
             ],
             swiftSettings: strict))
 }
+
+// `make check SUITE=Store,Feeds` keeps only those test targets. Every other target is unchanged, so nothing is compiled again.
+if let suites = Context.environment["PATINA_SUITE"] {
+    let kept = suites.split(separator: ",").map { $0 + "Tests" }
+    package.targets.removeAll { target in target.type == .test && !kept.contains { $0 == target.name } }
+}

@@ -8,10 +8,12 @@ priority, and nothing beside live scenarios. The last line is `N passed, N faile
 
 import argparse
 import functools
+import importlib
 import inspect
 import multiprocessing
 import os
 import pathlib
+import re
 import signal
 import sys
 import time
@@ -19,72 +21,13 @@ import traceback
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
-import addresses  # noqa: E402
-import administration  # noqa: E402
-import backup  # noqa: E402
-import bad_input  # noqa: E402
-import budget  # noqa: E402
-import checks  # noqa: E402
-import command_line  # noqa: E402
-import command_tools  # noqa: E402
-import compatibility  # noqa: E402
-import compressing  # noqa: E402
-import consul  # noqa: E402
-import convergence  # noqa: E402
-import copies  # noqa: E402
-import database  # noqa: E402
-import development  # noqa: E402
-import endpoints  # noqa: E402
-import exhaustion  # noqa: E402
-import explanations  # noqa: E402
-import files  # noqa: E402
-import first_steps  # noqa: E402
-import guided_swarms  # noqa: E402
-import health  # noqa: E402
-import library_forms  # noqa: E402
-import live  # noqa: E402
-import metrics  # noqa: E402
-import migrating  # noqa: E402
-import misfortunes  # noqa: E402
-import newcomer  # noqa: E402
-import newer_sql  # noqa: E402
-import one_client  # noqa: E402
-import overview  # noqa: E402
-import pages  # noqa: E402
-import pauses  # noqa: E402
-import proxies  # noqa: E402
-import quick_starts  # noqa: E402
-import readers  # noqa: E402
-import recorded_admin  # noqa: E402
-import recorded_commands  # noqa: E402
-import recording  # noqa: E402
-import refusals  # noqa: E402
-import registrars  # noqa: E402
-import released  # noqa: E402
-import reports  # noqa: E402
-import resolvers  # noqa: E402
-import rights  # noqa: E402
-import rollouts  # noqa: E402
-import schemas  # noqa: E402
-import security  # noqa: E402
-import services  # noqa: E402
-import shutdown  # noqa: E402
-import simulation  # noqa: E402
-import sql_functions  # noqa: E402
-import stand_ins  # noqa: E402
-import subscriptions  # noqa: E402
-import templates  # noqa: E402
-import tokens  # noqa: E402
-import troubles  # noqa: E402
-import visitors  # noqa: E402
 from harness import Failure, Workspace  # noqa: E402
 
+# Every file beside this one that defines a test. Files without tests are helpers, and may need packages that this Python lacks.
 MODULES = [
-    overview, pages, newcomer, one_client, command_line, simulation, reports, bad_input, security, endpoints, exhaustion, shutdown,
-    convergence, subscriptions, templates, consul, services, compatibility, quick_starts, backup, database, misfortunes, refusals,
-    health, development, recording, released, live, budget, visitors, sql_functions, schemas, readers, files, rollouts, addresses,
-    resolvers, registrars, checks, proxies, metrics, guided_swarms, tokens, rights, pauses, compressing, administration, recorded_admin,
-    migrating, newer_sql, recorded_commands, command_tools, first_steps, stand_ins, copies, library_forms, explanations, troubles,
+    importlib.import_module(path.stem)
+    for path in sorted(pathlib.Path(__file__).resolve().parent.glob("*.py"))
+    if re.search(r"^def test_", path.read_text(), re.MULTILINE)
 ]
 # Their tests run one after the other.
 TIMED = {"convergence", "subscriptions", "misfortunes", "health", "exhaustion"}

@@ -11,8 +11,8 @@ RELEASE := .build/release/patina
 TESTS := .build/debug/patinaPackageTests.xctest --testing-library swift-testing
 # With colours in a terminal and none in a file, these would be two builds, each of which replaces the other.
 PLAIN := --no-color-diagnostics
-# Line tables are enough for backtraces. Full debug information, the index for editors and the default linker all slow down the build.
-DEBUGGING := $(PLAIN) --disable-index-store -debug-info-format none -Xswiftc -gline-tables-only -Xswiftc -use-ld=lld
+# Line tables are enough for backtraces. Full debug information and the default linker slow down the build.
+DEBUGGING := $(PLAIN) -debug-info-format none -Xswiftc -gline-tables-only -Xswiftc -use-ld=lld
 # The same bytes in whatever folder they are built. It would show in the debug information, in the names of the compiler's cached C modules,
 # and in the hash by which the compiler tells an object that is up to date.
 ANYWHERE := -Xswiftc -file-prefix-map -Xswiftc "$(CURDIR)=." \

@@ -5,6 +5,7 @@ import http.client
 import json
 from typing import Any
 
+from backup import piped
 from harness import Agent, Workspace, check_equal, free_ports, run, wait_until
 
 SCHEMA = """CREATE TABLE services (id TEXT PRIMARY KEY NOT NULL, node TEXT NOT NULL DEFAULT '', port INTEGER NOT NULL DEFAULT 0, \
@@ -33,14 +34,19 @@ def registered(consul_port: int) -> dict[str, dict[str, Any]]:
 
 
 def test_services_and_followed_queries(workspace: Workspace) -> None:
-    """Tests/Released/f7fdc83: the services are registered, and a subscription is found by its id.
+    """For each release in Tests/Released that had them, the services are registered and a subscription is found by its id.
 
-    That of the agent that was killed is not: another machine cannot tell that from a power loss, after which all begin anew."""
-    released = workspace.root / "Tests" / "Released" / "f7fdc83"
+    The subscription of the killed agent is not found: on another machine the kill looks like a power loss, which resets subscriptions."""
+    for release in ("f7fdc83", "ffa9591c"):
+        check_services_and_subscriptions(workspace, release)
+
+
+def check_services_and_subscriptions(workspace: Workspace, release: str) -> None:
+    released = workspace.root / "Tests" / "Released" / release
     followed = json.loads((released / "followed.json").read_text())
     schema = SCHEMA + run([workspace.patina, "consul", "schema"]).stdout
     for state in ("stopped", "killed"):
-        agent = Agent(workspace, state, schema=schema)
+        agent = Agent(workspace, f"{release}-{state}", schema=schema)
         for file in (released / "databases" / state).iterdir():
             name = file.name.removesuffix(".gz").replace("state.db", agent.database.name)
             (agent.directory / name).write_bytes(gzip.decompress(file.read_bytes()))
@@ -61,3 +67,20 @@ def test_services_and_followed_queries(workspace: Workspace) -> None:
         lines = [json.loads(answer.readline()) for _ in range(2)]
         check_equal((lines[0], list(lines[1])), ({"columns": ["id", "n"]}, ["row"]), f"the subscription goes on, {state}")
         connection.close()
+
+
+def test_backup_stream_and_tokens(workspace: Workspace) -> None:
+    """A compressed backup stream of ffa9591c restores, and a token in its tokens file reads its own table and no other."""
+    released = workspace.root / "Tests" / "Released" / "ffa9591c"
+    agent = Agent(workspace, "agent", schema=SCHEMA)
+    tokens = agent.directory / "tokens.toml"
+    tokens.touch(0o600)
+    tokens.write_bytes((released / "tokens.toml").read_bytes())
+    agent.configuration.write_text(agent.configuration.read_text().replace("[api]\n", f'[api]\ntokens_file = "{tokens}"\n'))
+    piped(agent, "restore", "-", feed=(released / "backup.stream.zst").read_bytes())
+    agent.start()
+
+    token = (released / "test-token.txt").read_text().strip()
+    rows = len((released / "rows" / "numbers.jsonl").read_text().splitlines())
+    check_equal(agent.cli("query", "--token", token, "SELECT count(*) FROM numbers").stdout.strip(), str(rows), "rows that the token reads")
+    agent.cli("query", "--token", token, "SELECT count(*) FROM pairs", expect=1)

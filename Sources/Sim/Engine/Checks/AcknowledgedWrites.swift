@@ -8,8 +8,8 @@ import PatinaSimScenario
 /// - every cell holds a value that an acknowledged write put there, or the column's default;
 /// - that write is the last one by its own node to that cell: a node's later write or deletion always wins over its earlier ones;
 /// - a row that was written and is absent was deleted by a node that has not written it again since;
-/// - a counter is at least what any one node added to it, and at most what all added together. More cannot be said: the last writer
-///   wins, so increments that did not know of each other are lost, and that is no mistake of the merge.
+/// - a counter is at least what any one node added to it, and at most what all added together. More cannot be said: the merge
+///   keeps one of two concurrent writes to a cell, so concurrent increments are lost by design.
 ///
 /// A transaction that the storage refused at its commit may be there after a restart or may not: nobody was told either way. What it
 /// wrote is accepted, and not asked for.

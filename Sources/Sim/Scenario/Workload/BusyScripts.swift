@@ -3,7 +3,7 @@ import PatinaStore
 
 /// `counter`: a transaction reads a number and writes the number plus one.
 ///
-/// The last writer wins, so concurrent increments are lost and the sum is not kept; `AcknowledgedWrites` says what is.
+/// The merge keeps one of two concurrent increments, so the sum is not preserved; `AcknowledgedWrites` says what is.
 struct CounterScript: WorkloadScript {
     private let workload: Workload
     private let writer: TableWriter

@@ -87,11 +87,12 @@ def throughput(workspace: Workspace, rounds: int, seconds: int, pause: float) ->
             name, *(f"{statistics.median(rates[side]):,.0f}" for side in rates), f"{middle:+.1%}", f"{low:+.1%} to {high:+.1%}",
             *(f"{statistics.median(costs[side]):.1f} µs" for side in costs)])
     print_fragment(
-        "Throughput while watched",
-        f"One agent with {ROWS:,} rows at first, {CONNECTIONS} connections, {rounds} rounds of {seconds} s for each side in turn; medians. "
-        f"Watched, it is scraped and asked for `GET /v1/cluster` every {pause:g} s. The middle half of the rounds shows how much of a "
-        f"difference is chance. {machine()}.",
-        ["requests", "a second, alone", "watched", "difference", "middle half", "CPU for each, alone", "watched"], rows)
+        "Throughput while monitored",
+        f"One agent starts with {ROWS:,} rows and serves {CONNECTIONS} connections. Each case runs for {rounds} alternating rounds of "
+        f"{seconds} s, and the table shows medians. The monitored agent receives a metrics scrape and a `GET /v1/cluster` request every "
+        f"{pause:g} s. The machine has {machine()}.",
+        ["Requests", "Unmonitored, per second", "Monitored, per second", "Difference", "Interquartile range",
+         "Unmonitored, CPU per request", "Monitored, CPU per request"], rows)
     one_look(agent)
     agent.terminate()
 
@@ -108,13 +109,15 @@ def one_look(agent: Watchable) -> None:
                 size = len(client.request("GET", path).body)
                 costs.append(cpu_seconds(agent.process.pid) - used)
         rows.append([f"`GET {path}`", f"{statistics.median(costs) * 1000:.2f} ms", f"{size:,}"])
-    print_fragment("One look", "The same agent afterwards; the median of five.", ["request", "CPU", "bytes"], rows)
+    print_fragment(
+        "Cost per monitoring request", "Each figure is the median of five requests to the same agent after the throughput test.",
+        ["Request", "CPU", "Bytes"], rows)
 
 
 def idleness(workspace: Workspace, seconds: int) -> None:
     authority = workspace.authority()
-    first = Watchable(workspace, "nobody asks", authority=authority).start()
-    watchers = {"scraped every 15 s": (15, None), "scraped every 15 s, the page open": (15, 2.5)}
+    first = Watchable(workspace, "unmonitored", authority=authority).start()
+    watchers = {"scraped every 15 s": (15, None), "scraped every 15 s, cluster page open": (15, 2.5)}
     agents = {first: (None, None)} | {
         Watchable(workspace, f"watched-{number}", first, authority=authority).start(): pauses
         for number, pauses in enumerate(watchers.values())}
@@ -128,11 +131,11 @@ def idleness(workspace: Workspace, seconds: int) -> None:
         wall = time.monotonic() - began
         rows = [
             [name, f"{(cpu_seconds(agent.process.pid) - used) / wall:.2%}", f"{agent.resident_bytes() / 2**20:.1f} MiB"]
-            for name, agent, used in zip(["nobody asks", *watchers], agents, before, strict=True)]
+            for name, agent, used in zip(["unmonitored", *watchers], agents, before, strict=True)]
     print_fragment(
-        "Idle with all doors open",
-        f"Three agents of one cluster with mutual TLS, the HTTP API, the page, Consul's API, DNS and metrics, over {seconds} s. CPU is a "
-        "share of one core.", ["agent", "CPU", "resident memory"], rows)
+        "Idle with all listeners enabled",
+        "Three agents form a cluster with mutual TLS, the HTTP API, the cluster page, the Consul API, DNS and metrics. The measurement "
+        f"lasts {seconds} s. CPU is a percentage of one core.", ["Agent", "CPU", "Resident memory"], rows)
 
 
 def main() -> None:

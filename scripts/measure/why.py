@@ -90,8 +90,8 @@ def measure(patina: str, file: Path, mutant: str, first: int, guesses: int) -> C
 
 
 def row(case: Case) -> str:
-    verdict = f"{case.rank}. | {', '.join(case.kinds)}" if case.is_right else "**no** |"
-    futures = f"{case.futures}{' (all of the budget)' if case.is_exhausted else ''}"
+    verdict = f"{case.rank} | {', '.join(case.kinds)}" if case.is_right else "**missed** |"
+    futures = f"{case.futures}{' (budget exhausted)' if case.is_exhausted else ''}"
     return f"| `{case.mutant}` | {case.scenario} | {case.seed} | {verdict} | {futures} | {case.wall_seconds:.1f} |"
 
 
@@ -100,14 +100,14 @@ def summary(cases: list[Case]) -> list[str]:
     guesses = [guess for case in cases for guess in case.guesses]
     seconds = sorted(case.wall_seconds for case in cases)
     return [
-        "| of the cases | |",
+        "| Measurement | Result |",
         "|---|---:|",
-        f"| the right event is among the first {FIRST} | {len(right)} of {len(cases)} |",
-        f"| it is the first | {sum(case.rank == 1 for case in cases)} |",
-        f"| nothing but a neglected duty speaks for it | {sum(case.kinds == ['neglected'] for case in right)} |",
-        f"| steps drawn at random that would have been right | {sum(guesses)} of {len(guesses)} |",
-        f"| seconds of one explanation with two jobs: median, most | {seconds[len(seconds) // 2]:.1f}, {seconds[-1]:.1f} |",
-        f"| CPU seconds, most | {max(case.cpu_seconds for case in cases):.1f} |",
+        f"| Correct event among the first {FIRST} | {len(right)} of {len(cases)} |",
+        f"| Correct event ranked first | {sum(case.rank == 1 for case in cases)} |",
+        f"| Found only through a violated obligation | {sum(case.kinds == ['neglected'] for case in right)} |",
+        f"| Random steps that would have been correct | {sum(guesses)} of {len(guesses)} |",
+        f"| Seconds per case with two jobs: median, max | {seconds[len(seconds) // 2]:.1f}, {seconds[-1]:.1f} |",
+        f"| CPU seconds per case, max | {max(case.cpu_seconds for case in cases):.1f} |",
     ]
 
 
@@ -135,7 +135,7 @@ def main() -> int:
     if options.sound is not None:
         return 1 if false_alarms(patina, options.sound) else 0
     cases = []
-    print("| mutant | scenario | seed | right | by | futures | seconds |\n|---|---|---:|---|---|---:|---:|")
+    print("| Mutant | Scenario | Seed | Rank | Findings | Forked runs | Seconds |\n|---|---|---:|---|---|---:|---:|")
     for file in sorted((ROOT / "scenarios").glob("*/*.toml")):
         for line in re.findall(r"^# mutants: (.*)$", file.read_text(), re.MULTILINE):
             for mutant in (word.strip() for word in line.split(",")):

@@ -35,10 +35,11 @@ class Traffic:
         sent, messages = self._rates("membership.bytes_sent"), self._rates("membership.messages_sent")
         rows = [[f"{nodes:,}", figure(messages[nodes]), figure(sent[nodes]), f"{more:+.1%}"] for nodes, more in self._deviations().items()]
         missing = ", ".join(f"{nodes:,}" for nodes in self.sizes if nodes not in sent)
+        head = ["Nodes", "Messages per second", "Bytes per second", f"Change from the first row (limit {self.DEVIATION_MAXIMUM:.0%})"]
         return [
             "## What membership costs a node", "",
-            "In the default runs above, where nobody comes or goes.", "",
-            *table(["nodes", "messages a second", "bytes a second", f"against the first, within {self.DEVIATION_MAXIMUM:.0%}"], rows, ()),
+            "These figures come from the default propagation runs above, in which no node joins or leaves. They exclude QUIC overhead.", "",
+            *table(head, rows, ()),
             *([f"- Not run: {missing} nodes.", ""] if missing else []),
         ]
 
@@ -61,14 +62,15 @@ class Detection:
 
     def text(self) -> list[str]:
         run = self.runs[0]
-        lines = ["## Until a crash is known", "", "```sh", str(run), "```", ""]
+        lines = ["## Failure detection time", "", "```sh", str(run), "```", ""]
         if (result := self.simulator.result(run)) is None:
             return [*lines, f"- {self.simulator.why_missing(run)}.", ""]
         row = [
             f"{result.metric('membership.known_down.count'):,.0f}", percentiles(result, "membership.known_down"),
             percentiles(result, "membership.detection"),
         ]
-        return [*lines, *table(["crashes", "99 % of the nodes know, p50 / p99 ms of the crashes", "a node knows"], [row], ())]
+        head = ["Crashes", "Until 99% of nodes detect a crash, p50 / p99 ms", "Until an individual node detects it, p50 / p99 ms"]
+        return [*lines, *table(head, [row], ())]
 
     def failures(self) -> list[str]:
         return [f"{run}: {failure}" for run in self.runs if (result := self.simulator.result(run)) for failure in result.failures]
@@ -99,10 +101,13 @@ class Return:
         return usual, max(back), sum(rate - usual for rate in back) * interval
 
     def text(self) -> list[str]:
-        lines = ["## A region comes back", "", "```sh", f"{self.runs[0]} --out runs/back", "```", ""]
+        lines = ["## Membership traffic when a region rejoins", "", "```sh", f"{self.runs[0]} --out runs/back", "```", ""]
         if (figures := self._figures()) is None:
             return [*lines, f"- {self.simulator.why_missing(self.runs[0])}.", ""]
-        head = ["quiet, bytes a node and second", "at the peak", "in all, bytes a node", f"quiet seconds, at most {self.SECONDS_MAXIMUM}"]
+        head = [
+            "Idle, bytes/s per node", "Peak, bytes/s per node", "Total extra bytes per node",
+            f"Equivalent seconds of idle traffic (limit {self.SECONDS_MAXIMUM})",
+        ]
         return [*lines, *table(head, [[figure(value) for value in (*figures, figures[2] / figures[0])]], ())]
 
     def failures(self) -> list[str]:
@@ -138,9 +143,9 @@ class Endurance:
             figure(sum(result.cpu_seconds for result in results.values())),
         ]
         return [
-            "## Nobody is declared down who is not", "", "```sh", str(self.runs[0]), "```", "",
-            f"Summed over the seeds 1 to {len(self.runs)}.", "",
-            *table(["simulated hours", "datagrams lost", "declared down", "CPU s"], [row], ()),
+            "## False positives of the failure detector", "", "```sh", str(self.runs[0]), "```", "",
+            f"The scenario has packet loss and slow nodes. The figures are totals over seeds 1 to {len(self.runs)}.", "",
+            *table(["Simulated hours", "Datagrams lost", "Nodes declared down", "CPU s"], [row], ()),
             *(f"- `{run.settings[-1]}`: {self.simulator.why_missing(run)}." for run in self.runs if run not in results), "",
         ]
 

@@ -1,6 +1,7 @@
 """The parts of results/scale.md. Each names the runs that it wants, says what they showed, and what of that is a failure."""
 
 import pathlib
+import textwrap
 from collections.abc import Callable
 from types import MappingProxyType
 
@@ -13,6 +14,10 @@ def table(head: list[str], rows: list[list[str]], words: tuple[int, ...] = (0,))
     rule = "|" + "|".join("---" if column in words else "---:" for column in range(len(head))) + "|"
     lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in [head, *rows]]
     return [lines[0], rule, *lines[1:], ""]
+
+
+def paragraph(text: str) -> list[str]:
+    return [*textwrap.wrap(text, 140, break_long_words=False, break_on_hyphens=False), ""]
 
 
 def figure(value: float) -> str:
@@ -37,7 +42,7 @@ class Sweep:
     WAYS: tuple[tuple[str, tuple[str, ...], int], ...] = (
         ("default", (), 1),
         ("one tree", ("node.broadcast.trees=1",), 1),
-        ("ring (former trees)", ("node.broadcast.kind=ring",), 1),
+        ("ring", ("node.broadcast.kind=ring",), 1),
         ("Plumtree", ("node.broadcast.kind=plumtree",), 1),
         ("flooding", ("node.broadcast.kind=flood",), 3),
     )
@@ -77,13 +82,13 @@ class Sweep:
             # The links and the writes are the same for every way.
             light = {nodes: result.metric(f"light_bound.{percentile}_ms") for (nodes, _), result in results.items()}
             measured = lines(lambda _, result: result.metric(f"coverage.{percentile}_ms"))
-            bound = Line("light bound", list(light.items()), is_bound=True)
-            return plot(f"Until the last node has a write, {percentile}", "nodes", "milliseconds", [*measured, bound])
+            bound = Line("direct link", list(light.items()), is_bound=True)
+            return plot(f"Propagation to the last node, {percentile}", "nodes", "milliseconds", [*measured, bound])
 
         return {
             "scale-last-node-p50.svg": last_node("p50"),
             "scale-last-node-p99.svg": last_node("p99"),
-            "scale-bytes.svg": plot("Bytes sent for a write, for each other node", "nodes", "bytes", lines(self.bytes_of_write)),
+            "scale-bytes.svg": plot("Bytes sent per write and receiving node", "nodes", "bytes", lines(self.bytes_of_write)),
         }
 
     def text(self) -> list[str]:
@@ -103,14 +108,20 @@ class Sweep:
                 missing.setdefault((nodes, reason), []).append(way)
         settings = "; ".join(f"{way}: `--set {settings[0]}`" for way, settings, _ in self.WAYS if settings)
         return [
-            "## The last node, and the bytes of a write", "",
+            "## Propagation latency and traffic", "",
+            *paragraph(
+                "The table shows the time from the acknowledgement of a write until the last node has it. **These figures are a best "
+                "case: they are simulated, without packet loss, crashes or CPU time.** The writes are small, the cluster is already "
+                "formed, and link latency follows from the distance between nineteen regions. Each row is one seed, so its p99 rests on "
+                "the few slowest writes. The next section adds loss and crashes."),
             "```sh", str(self.all[100, "default"]), "```", "",
-            f"The other lines add to that: {settings}. One seed each. The light bound is the typical latency of the link from the writer "
-            "to the node that is farthest from it. Bytes are those of broadcast and sync, without QUIC's own.", "",
+            *paragraph(
+                f"The other broadcast algorithms each add one option ({settings}). The direct-link latency (`light_bound`) is the typical "
+                "latency from the writer to the farthest node. Bytes include broadcast and sync, but not QUIC overhead."),
             *(line for name in self.pictures() for line in (f"![{name.removeprefix('scale-').removesuffix('.svg')}]({name})", "")),
             *table(
-                ["nodes", "broadcast", "last node, p50 / p99 ms", "light bound", "writes that reached all", "payloads a node",
-                 "bytes a write and node"], rows, words=(1,)),
+                ["Nodes", "Broadcast", "Last node, p50 / p99 ms", "Direct link, p50 / p99 ms", "Writes that reached all nodes",
+                 "Payloads per node", "Bytes per write and node"], rows, words=(1,)),
             *(f"- {nodes:,} nodes ({', '.join(ways)}): {reason}." for (nodes, reason), ways in missing.items()), "",
         ]
 
@@ -136,7 +147,7 @@ class Strain:
     SIZES = (30, 100, 2_000, 10_000)
     FAULTS = "scenarios/scale/last-node-faults.toml"
     FAULTS_MAXIMUM = 400
-    EVERY, SPOILT = "every node writes", "2 % loss, 2 % just crashed"
+    EVERY, SPOILT = "every node writes", "2% loss, 2% of nodes just crashed"
 
     def __init__(self, sweep: Sweep) -> None:
         self.simulator = sweep.simulator
@@ -168,9 +179,11 @@ class Strain:
             for (case, nodes), result in results.items()
         ]
         return [
-            "## Every node a source, and loss and crashes", "",
+            "## Propagation with loss, crashes or many writers", "",
             "```sh", *{case: str(run) for (case, _), run in self.all.items()}.values(), "```", "",
-            *table(["", "nodes", "last node, p50 / p99 ms", "p99 at most", "writes that reached all", "payloads a node"], rows),
+            *table(
+                ["Conditions", "Nodes", "Last node, p50 / p99 ms", "p99 limit, ms", "Writes that reached all nodes", "Payloads per node"],
+                rows),
             *(f"- {key[0]}, {key[1]:,} nodes: {self.simulator.why_missing(run)}." for key, run in self.all.items() if key not in results),
             "",
         ]
@@ -206,7 +219,7 @@ class Library:
     def _results(self, scenario: str) -> list[Result]:
         return [result for run in self.groups[scenario] if (result := self.simulator.result(run))]
 
-    def text(self) -> list[str]:
+    def text(self, lists_every_check: bool = False) -> list[str]:
         costs, checks, missing = [], [], []
         for scenario, runs in self.groups.items():
             name = f"`{pathlib.Path(scenario).stem}`"
@@ -221,15 +234,18 @@ class Library:
                 name, str(len(results)), figure(cpu), figure(report["sim_seconds"] / cpu), figure(report["messages_delivered"] / cpu),
                 f"{best.mebibytes:,.0f}", traces,
             ])
-            for number, check in enumerate(report["checks"]):
-                verdict = {True: "holds", False: "**fails**", None: "not judged"}[check["valid"]]
+            listed = [each for each in report["checks"] if lists_every_check or not each["valid"] or each["name"].startswith("metric ")]
+            for number, check in enumerate(listed):
+                verdict = {True: "passed", False: "**failed**", None: "not evaluated"}[check["valid"]]
                 checks.append(["" if number else name, check["name"], verdict, check["detail"]])
+        head = ["Scenario", "Runs", "CPU s", "Simulated s per CPU s", "Messages per CPU s", "Peak memory, MiB", "Trace hash"]
         return [
-            "## The scenarios", "",
-            "`patina sim run scenarios/scale/NAME.toml`. CPU time is that of the fastest run, user and system.", "",
-            *table(["scenario", "runs", "CPU s", "simulated s a CPU s", "messages a CPU s", "most memory, MiB", "trace"], costs, (0, 6)),
+            "## Scenario cost and checks", "",
+            "The command is `patina sim run scenarios/scale/NAME.toml`. CPU time is the user and system time of the fastest run.", "",
+            *table(head, costs, (0, 6)),
             *missing, "",
-            *table(["scenario", "check", "verdict", "figure"], checks, (0, 1, 2, 3)),
+            *([] if lists_every_check else ["The next table lists the checks on metrics. Every check that is not listed passed.", ""]),
+            *table(["Scenario", "Check", "Result", "Value"], checks, (0, 1, 2, 3)),
         ]
 
     def failures(self) -> list[str]:
@@ -267,9 +283,12 @@ class Agreement:
             for name, few, every, distance in self._rows()
         ]
         missing = [f"- `{run.settings[-1]}`: {self.simulator.why_missing(run)}." for run in self.runs if not self.simulator.result(run)]
-        head = ["latency", "20 real stores, p50 / p99 ms", "200 real stores", f"KS distance, at most {self.DISTANCE_MAXIMUM}"]
+        head = ["Latency", "20 real stores, p50 / p99 ms", "200 real stores, p50 / p99 ms", f"KS distance (limit {self.DISTANCE_MAXIMUM})"]
         return [
-            "## Light nodes beside real ones", "",
+            "## Accuracy of light nodes", "",
+            *paragraph(
+                "In large simulations most nodes are light: they run the real protocol but keep a set of versions instead of an SQLite "
+                "database. This test compares their latencies with those of real stores by the Kolmogorov-Smirnov (KS) distance."),
             "```sh", *(f"{run} --out runs/{name}" for run, name in zip(self.runs, ("few", "all"), strict=True)),
             "patina compare runs/few runs/all", "```", "",
             *(table(head, rows) if rows else [*missing, ""]),

@@ -12,7 +12,7 @@ import re
 import sys
 
 from membership import Detection, Endurance, Return, Traffic
-from page import Agreement, Library, Strain, Sweep
+from page import Agreement, Library, Strain, Sweep, paragraph
 from simulations import ROOT, Needs, Simulator
 
 
@@ -64,7 +64,7 @@ def main() -> None:
     library = Library(simulator, files, tuple(parsed.set), parsed.runs)
     if parsed.scenarios or parsed.set:
         simulator.perform(library.runs, whatever_they_need=bool(parsed.scenarios))
-        print("\n".join(library.text()))
+        print("\n".join(library.text(lists_every_check=True)))
         failures = library.failures()
     else:
         sweep = Sweep(simulator, parsed.sweep, parsed.largest)
@@ -75,8 +75,11 @@ def main() -> None:
         simulator.perform([run for part in parts for run in part.runs])
         lines = [
             "# Large clusters, simulated", "",
-            f"Written by `make test-scale` ([what it runs](../docs/scenarios.md#make-test-scale)) on {machine()}. Latencies and bytes are "
-            "those of virtual time and the same on every machine; CPU time and memory are not.", "",
+            *paragraph(
+                f"[`make test-scale`](../docs/scenarios.md#make-test-scale) generated this page on {machine()}. Latencies are in simulated "
+                "time. Latencies and byte counts are the same on every machine; CPU time and memory are not. The simulator does not model "
+                "congestion control or an uplink that is shared between peers. [sim-to-live.md](sim-to-live.md) compares it with real "
+                "agents."),
             *(line for part in parts for line in part.text()),
         ]
         parsed.out.mkdir(parents=True, exist_ok=True)

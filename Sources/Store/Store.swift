@@ -83,7 +83,7 @@ public final class Store {
     var copies = StoreCopies()
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
-    var visibleSchemas = VisibleSchemas(for: .transaction)
+    lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
     let logsWrites: Bool
 
     /// Opens a database, and makes it one of ours when it is new or a plain SQLite database. One of Corrosion is taken over with its

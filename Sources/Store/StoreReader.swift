@@ -45,7 +45,7 @@ public final class StoreReader {
     private let notes: LedgerNotes
     /// The one that the compiled queries are of.
     private var knownEpoch: Int
-    private var visibleSchemas = VisibleSchemas(for: .query)
+    private var visibleSchemas: VisibleSchemas
     private var isClosed = false
 
     init(
@@ -56,6 +56,7 @@ public final class StoreReader {
         self.epoch = epoch
         self.notes = notes
         knownEpoch = epoch.current
+        visibleSchemas = VisibleSchemas(for: .query, byteLimit: options.scale.visibleSchemaBytes)
         connection = try Connection(location, readOnly: true, userStatementLimit: options.scale.readerStatements)
         clocks = ReaderClocks(connection)
         do throws(StoreError) {

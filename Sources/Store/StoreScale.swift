@@ -4,6 +4,8 @@ struct StoreScale {
     /// Bounds of the page caches.
     let writerCacheKiB: Int
     let readerCacheKiB: Int
+    /// The memory for the visible schemas of one connection. It follows the page cache, which follows the memory of the host.
+    var visibleSchemaBytes: Int { (2 << 10) * max(2 << 10, min(readerCacheKiB, 16 << 10)) }
     /// Statements of clients that a connection keeps compiled.
     let writerStatements: Int
     let readerStatements: Int

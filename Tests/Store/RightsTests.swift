@@ -223,7 +223,7 @@ final class RightsTests {
     @Test("rights: more tokens than a connection keeps schemas for, and names that only Swift calls equal")
     func many() throws {
         let open = try reader.prepare(Statement("SELECT name FROM pragma_table_info('mine')"), by: token)
-        for number in 0...VisibleSchemas.limit {
+        for number in 0...700 {
             #expect(ask("SELECT id FROM mine", by: Self.bearer(read: ["mine", "t\(number)"])) == "1")
         }
         #expect(try open.next() == [.text("id")])

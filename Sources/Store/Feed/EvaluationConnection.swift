@@ -12,7 +12,7 @@ package final class EvaluationConnection {
     private let end: PreparedStatement
     private let limit = WorkLimit()
     private let sortsOnDisk: Bool
-    private var visibleSchemas = VisibleSchemas(for: .following)
+    private var visibleSchemas: VisibleSchemas
     /// Steps of SQLite's machine between two looks at the limit. One step may copy a large value, so there are few.
     private static let workStep: Int32 = 250
 
@@ -30,6 +30,7 @@ package final class EvaluationConnection {
     /// - Parameter sortsOnDisk: what does not fit into memory goes to temporary files; for queries that may take long.
     init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool) throws(StoreError) {
         self.sortsOnDisk = sortsOnDisk
+        visibleSchemas = VisibleSchemas(for: .following, byteLimit: options.scale.visibleSchemaBytes)
         let connection = try Connection(location, readOnly: true, userStatementLimit: 0, watchesClock: true)
         do throws(StoreError) {
             if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }

@@ -34,11 +34,16 @@ extension Rights {
     package var followsNothing: Bool { !administers && follow == .named([]) }
     var transactsFreely: Bool { readsEverything && write == .all }
 
-    /// Whatever the tokens are called.
-    func allowsTheSame(as other: Rights) -> Bool {
-        administers == other.administers && read.isSpelled(as: other.read) && write.isSpelled(as: other.write)
-            && follow.isSpelled(as: other.follow)
+    /// Whether both know the same tables, and may read the same ones for a purpose. False may only mean that this is not obvious.
+    func seesTheSame(as other: Rights, for purpose: VisibleSchema.Purpose) -> Bool {
+        guard administers == other.administers else { return false }
+        let (ours, theirs) = purpose == .following ? (follow, other.follow) : (read, other.read)
+        guard ours.isSpelled(as: theirs) else { return false }
+        if knowsAllTables, other.knowsAllTables { return true }
+        return read.isSpelled(as: other.read) && write.isSpelled(as: other.write) && follow.isSpelled(as: other.follow)
     }
+
+    private var knowsAllTables: Bool { read == .all || write == .all || follow == .all }
 
     private static func isOfNode(_ table: String) -> Bool {
         SchemaReader.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
@@ -53,7 +58,7 @@ extension Rights.Tables {
         return names.contains { $0.utf8.elementsEqual(table.utf8) }
     }
 
-    fileprivate func isSpelled(as other: Self) -> Bool {
+    func isSpelled(as other: Self) -> Bool {
         guard case .named(let ours) = self, case .named(let theirs) = other else { return self == other }
         return ours.elementsEqual(theirs) { $0.utf8.elementsEqual($1.utf8) }
     }

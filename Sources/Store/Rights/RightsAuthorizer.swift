@@ -11,7 +11,7 @@ final class RightsAuthorizer {
     /// The table into which the statement inserts although it may not read it.
     private(set) var blindInsert: String?
 
-    private let rights: Rights
+    var rights: Rights
     private let purpose: VisibleSchema.Purpose
     private var sql = ""
     /// Folded names of the tables and views that are there, and of those that have a trigger which is not.

@@ -11,7 +11,7 @@ import Glibc
 final class VisibleSchema {
     enum Purpose { case query, transaction, following }
 
-    let rights: Rights
+    var rights: Rights { authorizer.rights }
     let purpose: Purpose
     let connection: Connection
     private let authorizer: RightsAuthorizer
@@ -25,9 +25,16 @@ final class VisibleSchema {
     /// Texts that have passed, and their bytes.
     private var passed: Set<[UInt8]> = []
     private var passedBytes = 0
+    /// The memory of the empty database.
+    private var databaseBytes = 0
+
+    /// An estimate of the memory that it holds.
+    var bytes: Int { databaseBytes + passedBytes }
 
     /// Beyond it all are forgotten.
     static let passedByteLimit = 128 << 10
+    /// What SQLite does not report: the connection with its functions and modules, and our own record of each definition.
+    private static let (connectionBytes, definitionBytes) = (64 << 10, 128)
     /// Bytes of a value and of a pattern in a statement about the schema: nothing interrupts a LIKE.
     private static let (longestValue, longestPattern): (Int32, Int32) = (4 << 20, 250)
     /// Of SQLite's machine, between two looks at whether a query is to end. Fewer than a row takes, whose LIKE may take a second.
@@ -35,7 +42,7 @@ final class VisibleSchema {
 
     /// - Parameter real: its schema is read, in the snapshot in which the statements will run.
     init(_ rights: Rights, for purpose: Purpose, of real: Connection) throws(StoreError) {
-        (self.rights, self.purpose) = (rights, purpose)
+        self.purpose = purpose
         authorizer = RightsAuthorizer(rights, for: purpose)
         connection = try Connection.scratch()
         _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0)
@@ -51,10 +58,23 @@ final class VisibleSchema {
         sqlite3_progress_handler(connection.handle, Self.stepsBetweenLooks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
         try copy(try Definition.all(of: real))
         try connection.execute("PRAGMA query_only = ON")
+        let definitions = Int(try connection.integer("SELECT count(*) FROM sqlite_schema"))
+        databaseBytes = Self.connectionBytes + definitions * Self.definitionBytes
+        for kind in [SQLITE_DBSTATUS_SCHEMA_USED, SQLITE_DBSTATUS_CACHE_USED] {
+            var (used, highest): (Int32, Int32) = (0, 0)
+            sqlite3_db_status(connection.handle, kind, &used, &highest, 0)
+            databaseBytes += Int(used)
+        }
         authorizer.isWatching = true
     }
 
     deinit { connection.close() }
+
+    /// Passes to a token that sees the same tables. Its right to write may differ, and then no earlier verdict holds for it.
+    func adopt(_ other: Rights) {
+        guard purpose == .transaction, !rights.write.isSpelled(as: other.write) else { return }
+        (authorizer.rights, passed, passedBytes) = (other, [], 0)
+    }
 
     // MARK: The copy
 
@@ -257,35 +277,4 @@ final class VisibleSchema {
     private static func unknown(_ table: String, _ sql: String) -> StoreError {
         .forbidden("no such table: \(table), or this token has no right to it", sql: sql)
     }
-}
-
-/// The visible schemas of one connection, for the tokens that used it last.
-struct VisibleSchemas {
-    /// Tokens with the same rights count as one.
-    static let limit = 16
-
-    private let purpose: VisibleSchema.Purpose
-    /// The one that was used last is at the end.
-    private var known: [VisibleSchema] = []
-    private(set) var version: Int64?
-
-    init(for purpose: VisibleSchema.Purpose) { self.purpose = purpose }
-
-    /// - Parameter version: of the schema, in the snapshot that `real` has open.
-    mutating func schema(for rights: Rights, of real: Connection, version: Int64) throws(StoreError) -> VisibleSchema {
-        if version != self.version { (known, self.version) = ([], version) }
-        if let place = known.lastIndex(where: { $0.rights.allowsTheSame(as: rights) }) {
-            known.append(known.remove(at: place))
-            return known[known.count - 1]
-        }
-        // It stays with the connection, and is no statement's memory.
-        let made = try QueryMemory.forPages {
-            Result { () throws(StoreError) in try VisibleSchema(rights, for: purpose, of: real) }
-        }.get()
-        if known.count == Self.limit { known.removeFirst() }
-        known.append(made)
-        return made
-    }
-
-    mutating func forget() { (known, version) = ([], nil) }
 }

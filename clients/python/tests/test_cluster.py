@@ -146,3 +146,9 @@ def test_the_relay_passes_on_what_members_of_one_side_send() -> None:
             end.sendto(word, ("127.0.0.1", relay.ports[0]))
         receiver.settimeout(PATIENCE)
         assert receiver.recvfrom(100) == (b"friend", ("127.0.0.1", relay.ports[1]))
+
+
+@pytest.mark.parametrize("key", ["api.authz.bearer", "api.authz.bearer-token", "api.authorization.bearer_token"])
+def test_clients_know_every_spelling_of_the_token(key: str) -> None:
+    with Cluster(1, settings={key: "secret"}) as cluster:
+        assert cluster[0].client.query("SELECT 1").all() == [(1,)]

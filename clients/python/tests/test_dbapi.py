@@ -1,12 +1,17 @@
 """DB-API 2.0 by its public compliance suite and by what it promises of transactions; SQLAlchemy and pandas over it."""
 
+import copy
 import datetime
 import pathlib
+import sqlite3
 import unittest
+from collections import defaultdict
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 import dbapi20
+import numpy
 import pandas
 import pytest
 import sqlalchemy as sa
@@ -21,6 +26,7 @@ CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT 
 CREATE INDEX notes_text ON notes (text);
 CREATE TABLE dbapi20test_booze (id INTEGER PRIMARY KEY, name TEXT);
 CREATE TABLE dbapi20test_barflys (id INTEGER PRIMARY KEY, name TEXT, drink TEXT);
+CREATE TABLE "key""s" (id INTEGER NOT NULL PRIMARY KEY) WITHOUT ROWID;
 """
 INSERT = "INSERT INTO notes (id, text) VALUES (?, 'a')"
 
@@ -42,6 +48,66 @@ def client(local: LocalAgent) -> Iterator[Client]:
 
 def ids(client: Client) -> list[int]:
     return [number for (number,) in client.query("SELECT id FROM notes ORDER BY id")]
+
+
+@pytest.mark.parametrize(
+    ("query", "parameters"),
+    [
+        ("SELECT :a, :b", {"a": 1}),
+        ("SELECT :a", {}),
+        ("SELECT :a, ?", {"a": 1}),
+        ("SELECT :a", {"a": 1, "unused": object()}),
+        ("SELECT 1", {"a": 1}),
+        ("SELECT :a, @a, $a, :a, :A, :\u00e4\u20ac, :1", {"a": 1, "A": 2, "\u00e4\u20ac": 3, "1": 4}),
+        ("SELECT ':b''?', :a AS \"@c\", 2 AS d$e, 3 AS [:f], 4 AS `?` -- :g\n /* :h */", {"a": 1}),
+        ("SELECT $a::b(c), :x", {"a::b(c)": 1, "x": 2}),
+        ("SELECT :a", defaultdict(int)),
+    ],
+)
+def test_named_parameters_are_checked_as_by_sqlite3(local: LocalAgent, query: str, parameters: Any) -> None:
+    def outcome(module: Any, address: str) -> object:
+        with closing(module.connect(address)) as connection:
+            try:
+                return connection.execute(query, copy.copy(parameters)).fetchall()
+            except module.ProgrammingError:
+                return "refused"
+
+    assert outcome(dbapi, local.url) == outcome(sqlite3, ":memory:")
+
+
+def test_named_parameters_of_writes(local: LocalAgent, client: Client) -> None:
+    with dbapi.connect(local.url) as connection:
+        insert = "INSERT INTO notes (id) VALUES (:id)"
+        connection.cursor().executemany(insert, [{"id": 1, "unused": 0}, {":id": 2}])
+        with pytest.raises(dbapi.ProgrammingError, match=":id"):
+            connection.cursor().executemany(insert, [{"id": 3}, {"other": 4}])
+    assert ids(client) == [1, 2]
+
+
+def test_lastrowid_is_none_without_rowids(local: LocalAgent, client: Client) -> None:
+    with dbapi.connect(local.url, autocommit=True) as connection:
+        for number, table in enumerate(['"key""s"', 'main . [KEY"S]', "/* INTO notes */ 'key\"s'"]):
+            assert connection.execute(f"WITH a AS (SELECT ?) REPLACE INTO {table} SELECT * FROM a", [number]).lastrowid is None
+        # A rowid may be the same as the one that the agent's connection had before.
+        for table in ("notes", "main.`NOTES`", "main . 'notes'"):
+            assert connection.execute(f"REPLACE INTO {table} (id) VALUES (last_insert_rowid())").lastrowid in ids(client)
+
+
+def test_wrong_arguments_are_programming_errors(local: LocalAgent) -> None:
+    with dbapi.connect(local.url) as connection:
+        cursor: Any = connection.cursor()
+        for parameters in (numpy.array([0]), numpy.array([1, 2]), pandas.Series([1]), 0):
+            for statement in ("SELECT 1", "DELETE FROM notes"):
+                with pytest.raises(dbapi.ProgrammingError, match="a sequence or a mapping"):
+                    cursor.execute(statement, parameters)
+        with pytest.raises(dbapi.ProgrammingError):
+            cursor.executemany(INSERT, None)
+        cursor.execute("VALUES (1), (2)")
+        for size in (-1, 1.5, "1"):
+            with pytest.raises(dbapi.ProgrammingError, match="number of rows"):
+                cursor.fetchmany(size)
+        assert (cursor.fetchmany(numpy.int64(1)), cursor.fetchmany(2**70)) == ([(1,)], [(2,)])
+        assert cursor.execute("SELECT 9e999, typeof(9e999)").fetchall() == [(None, "real")]
 
 
 NOT_FOR_US = {
@@ -159,7 +225,7 @@ def engine_of(local: LocalAgent, **options: Any) -> sa.Engine:
 def test_reflection_and_pandas(local: LocalAgent, client: Client) -> None:
     engine = engine_of(local)
     inspector = sa.inspect(engine)
-    assert inspector.get_table_names() == ["dbapi20test_barflys", "dbapi20test_booze", "notes"]
+    assert inspector.get_table_names() == ["dbapi20test_barflys", "dbapi20test_booze", 'key"s', "notes"]
     assert [index["name"] for index in inspector.get_indexes("notes")] == ["notes_text"]
     notes = sa.Table("notes", sa.MetaData(), autoload_with=engine)
     assert ([column.name for column in notes.primary_key], type(notes.c.at.type)) == (["id"], sa.DATETIME)

@@ -90,6 +90,18 @@ def suite(tmp_path: Path) -> Iterator[Suite]:
             os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.parametrize(("nodes", "timeout"), [("1", "90.5"), ("'1'", "'90.5'"), ("0", "90")])
+def test_numbers_in_the_toml_table(suite: Suite, nodes: str, timeout: str) -> None:
+    (suite.folder / "pytest.ini").unlink()
+    test = """
+from pytest_patina.options import number
+def test_it(pytestconfig): assert (number(pytestconfig, "nodes", int, 3), number(pytestconfig, "timeout", float, 120)) == (1, 90.5)
+"""
+    suite.write({"pyproject.toml": f"[tool.pytest]\npatina_nodes = {nodes}\npatina_timeout = {timeout}\n", "test_it.py": test})
+    problem = suite.run()["it"].problem
+    assert "write a number above 0" in problem if nodes == "0" else not problem
+
+
 def test_a_suite_that_does_not_use_it_and_one_without_an_executable(suite: Suite) -> None:
     tests = """
 import sys, pytest

@@ -8,7 +8,9 @@
 
 import builtins
 import datetime
-from collections.abc import Generator, Iterable, Iterator
+import operator
+import sys
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import chain, islice
 from typing import Any, Self
@@ -117,6 +119,26 @@ def _translated() -> Iterator[None]:
         raise ProgrammingError(str(error)) from error
     except ValueError as error:
         raise DataError(str(error)) from error
+
+
+def _matched(operation: str, rows: list[Parameters]) -> list[Parameters]:
+    """Reduces each mapping to the statement's parameters. As in `sqlite3`, a missing name is an error and an extra one is ignored.
+
+    The agent does the opposite in queries, for compatibility with Corrosion.
+    """
+    if not any(isinstance(row, Mapping) for row in rows):
+        return rows
+    names = sql.parameters(operation)
+    return [{name: _value(row, name) for name in names} if isinstance(row, Mapping) else row for row in rows]
+
+
+def _value(row: Mapping[str, Any], name: str) -> Any:
+    if name.startswith("?"):
+        raise ProgrammingError(f"the parameter {name} has no name: pass a sequence instead of a mapping")
+    try:
+        return row[name if name in row else name[1:]]
+    except LookupError:
+        raise ProgrammingError(f"the parameter {name} has no value: add {name[1:]!r} to the mapping") from None
 
 
 def connect(url: str | Iterable[str] = DEFAULT_URL, *, autocommit: bool = False, **options: Any) -> "Connection":
@@ -234,10 +256,11 @@ class Cursor:
 
     def execute(self, operation: str, parameters: Parameters | None = ()) -> Self:
         words = self._begin(operation)
+        rows = _matched(operation, [() if parameters is None else parameters])
         if words[0] in sql.READS:
-            self._read(operation, parameters or ())
+            self._read(operation, rows[0])
         else:
-            self._write(operation, words, [parameters or ()])
+            self._write(operation, words, rows)
         return self
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Self:
@@ -245,14 +268,23 @@ class Cursor:
         words = self._begin(operation)
         if words[0] not in sql.WRITES:
             raise ProgrammingError("executemany is for INSERT, UPDATE and DELETE")
-        self._write(operation, words, list(seq_of_parameters))
+        with _translated():
+            rows = iter(seq_of_parameters)
+        self._write(operation, words, _matched(operation, list(rows)))
         return self
 
     def fetchone(self) -> Row | None:
         return next(iter(self._fetch(1)), None)
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
-        return self._fetch(self.arraysize if size is None else size)
+        size = self.arraysize if size is None else size
+        try:
+            count = operator.index(size)
+        except TypeError:
+            count = -1
+        if count < 0:
+            raise ProgrammingError(f"the number of rows to fetch must be an integer of at least 0, not {size!r}")
+        return self._fetch(min(count, sys.maxsize))
 
     def fetchall(self) -> list[Row]:
         return self._fetch(None)
@@ -327,8 +359,11 @@ class Cursor:
         # All clients of an agent write by one connection: where nothing is inserted, its last rowid is another's.
         has_rowid = len(rows) == 1 and words[0] in ("INSERT", "REPLACE") and "UPDATE" not in words
         statements = connection._checked(operation, rows)
+        if has_rowid:
+            last_rowid = values.statement("SELECT last_insert_rowid()")
+            statements = [last_rowid, *statements, last_rowid]
         try:
-            done = connection._run([*statements, values.statement("SELECT last_insert_rowid()")] if has_rowid else statements)
+            done = connection._run(statements)
         except CommitUnknown:
             connection._count += 1
             raise
@@ -337,10 +372,21 @@ class Cursor:
         if done.rows_lost:
             raise RowsLost("the statement is committed, but its first answer was lost, and its rows with it: read them anew")
         if has_rowid and done.rows_affected:
-            self.lastrowid = done.rows_each[-1][0][0]
-        if rows and done.columns_each[0]:
-            self._describe(done.columns_each[0], chain.from_iterable(done.rows_each[: len(rows)]))
+            before, after = done.rows_each[0][0][0], done.rows_each[-1][0][0]
+            # A table without rowids leaves the value as it was. So does a new row that happens to have the same rowid.
+            self.lastrowid = after if after != before or self._has_rowids(sql.insert_target(operation)) else None
+        first = 1 if has_rowid else 0
+        if rows and done.columns_each[first]:
+            self._describe(done.columns_each[first], chain.from_iterable(done.rows_each[first : first + len(rows)]))
         return None
+
+    def _has_rowids(self, table: str | None) -> bool:
+        """False if the agent does not say: the INSERT is committed, and must not look as if it had failed."""
+        question = "SELECT wr FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE"
+        try:
+            return self.connection.client.query(question, [table]).all() == [(0,)]
+        except errors.PatinaError:
+            return False
 
     def _describe(self, columns: tuple[str, ...], rows: Iterator[Row]) -> None:
         self.description = tuple((name, None, None, None, None, None, None) for name in columns)

@@ -27,6 +27,7 @@ def environment() -> dict[str, str]:
 def write_configuration(path: Path, settings: Mapping[str, object]) -> None:
     """Keys are whole ones, such as `db.path`. Texts, numbers and lists of them look in TOML as they do in JSON."""
     lines = (f"{key} = {json.dumps(value, ensure_ascii=False, default=os.fspath)}\n" for key, value in settings.items())
+    path.touch(mode=0o600)  # The settings may hold a token.
     path.write_text("".join(lines), encoding="utf-8")
 
 

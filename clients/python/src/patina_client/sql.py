@@ -3,6 +3,13 @@
 import re
 
 _TOKEN = re.compile(r"""--[^\n]*|/\*.*?(?:\*/|\Z)|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|[:@$]?[\w$]+|[()]""", re.DOTALL)
+_LETTER = r"[0-9A-Za-z_$\x80-\U0010ffff]"
+_LEXEME = re.compile(
+    rf"""--[^\n]*|/\*.*?(?:\*/|\Z)|(?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]"""
+    rf"|(?P<parameter>\?[0-9]*|[:@$](?:::)*{_LETTER}(?:{_LETTER}|::)*(?:\([^\s)]*\))?)|{_LETTER}+|\.",
+    re.DOTALL,
+)
+"""Comments, quoted texts, parameters, words and dots, as SQLite's tokenizer delimits them."""
 
 READS = frozenset({"SELECT", "VALUES", "PRAGMA", "EXPLAIN"})
 WRITES = frozenset({"INSERT", "REPLACE", "UPDATE", "DELETE"})
@@ -28,3 +35,21 @@ def words(sql: str) -> list[str]:
 def gives_rows(sql: str) -> bool:
     found = words(sql)
     return bool(found) and (found[0] in READS or "RETURNING" in found)
+
+
+def parameters(sql: str) -> list[str]:
+    """The parameters as they are written, such as `:id` or `?`, each once."""
+    return list(dict.fromkeys(match[0] for match in _LEXEME.finditer(sql) if match["parameter"]))
+
+
+def insert_target(sql: str) -> str | None:
+    """The table of an INSERT or REPLACE, without its schema and quotes."""
+    tokens = (match[0] for match in _LEXEME.finditer(sql) if not match[0].startswith(("--", "/*")))
+    if not any(token.upper() == "INTO" for token in tokens):
+        return None
+    name = next(tokens, "")
+    if next(tokens, "") == ".":
+        name = next(tokens, "")
+    if name.startswith(("'", '"', "`")):
+        return name[1:-1].replace(2 * name[0], name[0])
+    return name[1:-1] if name.startswith("[") else name

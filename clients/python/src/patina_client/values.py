@@ -5,7 +5,7 @@ import json
 import math
 import operator
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from dataclasses import dataclass
 from decimal import Decimal
 from enum import Enum
@@ -85,7 +85,7 @@ def statement(sql: str, params: Parameters = (), adapters: Adapters = NO_ADAPTER
 def statements(one_or_more: str | Iterable[Statement], params: Parameters = (), adapters: Adapters = NO_ADAPTERS) -> list[Checked]:
     if isinstance(one_or_more, str):
         return [statement(one_or_more, params, adapters)]
-    if params:
+    if params is not None and (not isinstance(params, Sized) or len(params)):
         raise TypeError("each of several statements has its own parameters: write [(sql, params), …]")
     return [_one_of_several(each, adapters) for each in one_or_more]
 

@@ -22,6 +22,8 @@ OWN_KEYS = (
     *("gossip.bind_addr", "gossip.addr", "gossip.external_addr", "gossip.client_addr", "gossip.bootstrap", "gossip.cluster_id"),
 )
 """What makes the agents one cluster behind the relay, in all spellings: no test may set it."""
+TOKEN_KEYS = tuple(f"api.{table}.{key}" for table in ("authorization", "authz") for key in ("bearer-token", "bearer", "bearer_token"))
+"""All spellings that an agent accepts."""
 
 
 class ClusterError(PatinaError):
@@ -60,7 +62,7 @@ class Node:
         api = f"{LOOPBACK}:{self._reserved.getsockname()[1]}"
         self.url = f"http://{api}"
         """For the program under test, or for an `AsyncClient`."""
-        token = settings.get("api.authorization.bearer-token")
+        token = next((settings[key] for key in TOKEN_KEYS if key in settings), None)
         self.client = Client(self.url, token=token if isinstance(token, str) else None)
         self._settings = {
             "log.colors": False,

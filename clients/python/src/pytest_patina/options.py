@@ -20,7 +20,7 @@ def _given(config: pytest.Config, name: str) -> tuple[str, Path]:
     """The text, and the folder from which it leads if it is a path. A test may have changed the working directory."""
     if text := config.getoption(f"patina_{name}"):
         return text, config.invocation_params.dir
-    return config.getini(f"patina_{name}"), ini_folder(config)
+    return str(config.getini(f"patina_{name}")), ini_folder(config)
 
 
 def number(config: pytest.Config, name: str, kind: Callable[[str], T], default: T) -> T:

@@ -23,7 +23,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         ("timeout", "SECONDS", "how long a cluster may take to start, stop or settle (default: 120)"),
     ):
         group.addoption(f"--patina-{name}", metavar=kind, help=what)
-        parser.addini(f"patina_{name}", what)
+        # pytest's own TOML table does not convert numbers to text. Before 9.2 an option has one type, so they need quotes there.
+        if name in ("nodes", "timeout") and getattr(pytest, "version_tuple", ())[:2] >= (9, 2):
+            parser.addini(f"patina_{name}", what, type=str | int | float, default="")
+        else:
+            parser.addini(f"patina_{name}", what)
     parser.addini("patina_schema", "schema files or folders of a cluster whose test does not say", type="args")
     group.addoption("--patina-seeds", metavar="N", type=int, help="run so many seeds in each simulation, whatever its test says")
     group.addoption("--patina-seed", metavar="SEED", type=int, help="run this seed alone in each simulation")

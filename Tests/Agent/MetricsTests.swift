@@ -103,9 +103,24 @@ import Testing
     func boundedRegions() {
         var labels = ScrapeLabels(regions: BoundedLabel(limit: 1))
         let origins: [(ArrivalLag.Origin, Int)] = [(.region(""), 1), (.region("b"), 3), (.region("c"), 2), (.host(Self.own), 9)]
+        let totals = labels.bounded(["", "b", "c"].reduce(into: [:]) { $0[$1] = LagTotal(count: 2, sum: .seconds(3)) })
         let lags = labels.bounded(origins.map { ArrivalLag($0, median: .seconds($1), percentile99: .seconds(2 * $1)) })
         #expect(lags.map(\.region) == ["none", "other"])
         #expect(lags.map(\.percentile99) == [.seconds(2), .seconds(6)])
+        #expect(totals.map(\.name) == ["none", "other"] && totals.last?.item == LagTotal(count: 4, sum: .seconds(6)))
+    }
+
+    @Test("metrics: every summary has a sum and a count, also for a region without recent writes")
+    func summaries() {
+        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own), memoryLimits: [], process: nil)
+        facts.lags = [("east", .seconds(1), .seconds(2))]
+        facts.lagTotals = [("east", LagTotal(count: 3, sum: .milliseconds(4_500))), ("idle", LagTotal(count: 1, sum: .seconds(7)))]
+        let lines = PrometheusMetric.text(of: PrometheusMetric.all.filter { $0.kind == .summary }, facts).split(separator: "\n")
+        let expected = [
+            #"{region="east",quantile="0.5"} 1"#, #"{region="east",quantile="0.99"} 2"#, #"_sum{region="east"} 4.5"#,
+            #"_count{region="east"} 3"#, #"_sum{region="idle"} 7"#, #"_count{region="idle"} 1"#,
+        ]
+        #expect(lines.filter { !$0.hasPrefix("#") }.map(String.init) == expected.map { "patina_write_lag_seconds" + $0 })
     }
 
     @Test("metrics: Corrosion's key is taken in both spellings, and without it there are none", arguments: [Dialect.patina, .corrosion])

@@ -269,6 +269,19 @@ tests:
       - eval_time: 22m
         expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})'
         exp_samples: []
+  - name: PatinaAgentSilent keeps firing while all agents are down for more than a day
+    interval: 4m
+    input_series:
+      - {series: 'up{job="a", instance="one"}', values: '1 0x389 1x10'}
+      - {series: 'patina_build_info{job="a", instance="one"}', values: '1 stale _x389 1x10'}
+      - {series: 'up{job="b", instance="no agent"}', values: '0x400'}
+    promql_expr_test:
+      - eval_time: 25h
+        expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})'
+        exp_samples: [{labels: '{alertname="PatinaAgentSilent", job="a", instance="one"}', value: 1}]
+      - eval_time: 26h20m
+        expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})'
+        exp_samples: []
   - name: PatinaAgentSilent is quiet
     interval: 30s
     input_series:

@@ -99,7 +99,10 @@ groups:
 
       # A job of any name is ours when one of its targets has told so. Not `up == 0`: another program may answer at the port.
       - alert: PatinaAgentSilent
-        expr: (up unless on (job, instance) patina_build_info) and on (job) last_over_time(patina_build_info[1d])
+        # An outage of all agents removes that sign after a day, so the job also counts while this alert has fired for it.
+        expr: >-
+          (up unless on (job, instance) patina_build_info) and on (job)
+          (last_over_time(patina_build_info[1d]) or last_over_time(ALERTS{alertname="PatinaAgentSilent", alertstate="firing"}[1d]))
         for: 2m
         labels: {severity: critical}
         annotations:

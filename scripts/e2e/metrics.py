@@ -113,6 +113,7 @@ scrape_configs:
         r'patina_table_rows{table="a\"b\\c"} == 0', "sum(corro_db_gaps_sum) == 0", "corro_db_wal_size > 0",
         "histogram_quantile(0.99, sum by (le) (rate(corro_agent_changes_commit_lag_seconds_bucket[1m]))) > 0",
         'corro_changes_committed{job="east", table="rows", source="remote"} == 300', 'patina_certificate_days_left{use="gossip"} > 100',
+        'patina_write_lag_seconds_sum{region="east"} / patina_write_lag_seconds_count > 0',
         'patina_members{state="alive"} == 2', "0 < process_open_fds < process_max_fds", "0 < time() - process_start_time_seconds < 600",
         'patina_memory_limit_bytes{budget="all"} > on (job) process_resident_memory_bytes']
     for query in queries:

@@ -14,11 +14,23 @@ package struct HostReport: Hashable, Sendable {
     package var toldAt: Int64?
     /// How long writes took to get to it over the last two minutes, by where they were made; empty where it has not told.
     package var lags: [ArrivalLag] = []
+    /// Of this node: the writes that have arrived since its start, by region.
+    package var lagTotals: [String: LagTotal] = [:]
     /// Of this node: what stands between it and members now, a sentence each. Its other troubles of `Trouble.Kind.cutOff` are about
     /// members that are down, or are over.
     package var obstacles: [String] = []
 
     package init(_ member: MemberReport) { self.member = member }
+}
+
+/// A number of writes, and the sum of the times that they took to arrive.
+package struct LagTotal: Hashable, Sendable {
+    package var count: UInt64
+    package var sum: Duration
+
+    package init(count: UInt64 = 0, sum: Duration = .zero) { (self.count, self.sum) = (count, sum) }
+
+    package mutating func add(_ other: LagTotal) { (count, sum) = (count &+ other.count, sum + other.sum) }
 }
 
 extension MemberCondition {

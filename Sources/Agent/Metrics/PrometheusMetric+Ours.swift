@@ -20,13 +20,9 @@ extension PrometheusMetric {
         PrometheusMetric("patina_missing_versions", .gauge, "versions that are known of and not here", count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
-            "how long the writes of a region took to get here over the last two minutes, as quantiles 0.5 and 0.99. No series without "
-                + "writes; `none` for hosts that say no region"
-        ) { facts in
-            facts.lags.flatMap {
-                [Series($0.region, "0.5", is: $0.median.inSeconds), Series($0.region, "0.99", is: $0.percentile99.inSeconds)]
-            }
-        },
+            "how long the writes of a region took to get here. The quantiles 0.5 and 0.99 cover the last two minutes, and are missing "
+                + "without writes; `_sum` and `_count` cover the time since the start. `none` is for hosts that name no region",
+            series: writeLags),
         PrometheusMetric(
             "patina_waiting", by: ["for"],
             "what waits, and for what: `merge` (chunks of other nodes), `writer` (transactions), `reader` (queries), `chunks` (versions "
@@ -135,6 +131,16 @@ extension PrometheusMetric {
         PrometheusMetric("process_max_fds", .gauge, "how many there may be", value: { $0.process.map { Double($0.descriptorLimit) } }),
         PrometheusMetric("process_start_time_seconds", .gauge, "when the agent was started, since 1970", value: { $0.process?.started }),
     ]
+
+    private static func writeLags(_ facts: ScrapeFacts) -> [Series] {
+        facts.lagTotals.flatMap { region, total -> [Series] in
+            let quantiles = facts.lags.filter { $0.region == region }.flatMap {
+                [Series(region, "0.5", is: $0.median.inSeconds), Series(region, "0.99", is: $0.percentile99.inSeconds)]
+            }
+            // The sum may exceed what 64 bits hold in nanoseconds.
+            return quantiles + [Series(region, is: total.sum / .seconds(1)).named("_sum"), Series(region, is: total.count).named("_count")]
+        }
+    }
 
     static func rows(_ facts: ScrapeFacts) -> [Series] {
         facts.tables.compactMap { table in table.rows.map { Series(table.name, is: $0) } }

@@ -10,11 +10,17 @@ struct PrometheusMetric: Sendable {
         /// The values of the metric's labels, in their order.
         var labels: [String] = []
         var value: Double
-        /// What a histogram puts behind its name.
+        /// What a histogram or a summary puts behind its name.
         var suffix = ""
 
         init(_ labels: String..., is value: Double) { (self.labels, self.value) = (labels, value) }
         init(_ labels: String..., is value: some BinaryInteger) { (self.labels, self.value) = (labels, Double(value)) }
+
+        func named(_ suffix: String) -> Series {
+            var series = self
+            series.suffix = suffix
+            return series
+        }
     }
 
     let name: String
@@ -100,17 +106,12 @@ extension PrometheusMetric {
 
     static func series(of histogram: NodeFigures.Histogram) -> [Series] {
         var count: UInt64 = 0
-        func named(_ suffix: String, _ series: Series) -> Series {
-            var series = series
-            series.suffix = suffix
-            return series
-        }
         let bounds = NodeFigures.Histogram.bounds.map { number(Double($0) / 1_000) } + ["+Inf"]
         let buckets = zip(bounds, histogram.counts).map { bound, within in
             count += within
-            return named("_bucket", Series(bound, is: count))
+            return Series(bound, is: count).named("_bucket")
         }
-        return buckets + [named("_sum", Series(is: histogram.seconds)), named("_count", Series(is: count))]
+        return buckets + [Series(is: histogram.seconds).named("_sum"), Series(is: count).named("_count")]
     }
 
     /// A table of `docs/monitoring.md`.

@@ -47,7 +47,7 @@ final class ScrapeCollector: Sendable {
         facts.troubles = await (node as? any TroubleSource)?.troubles() ?? []
         if let own = await (node as? any HostSource)?.hosts(withLags: false).first(where: \.isSelf) {
             facts.condition = own.condition
-            facts.lags = labels.withLock { $0.bounded(own.lags) }
+            (facts.lagTotals, facts.lags) = labels.withLock { ($0.bounded(own.lagTotals), $0.bounded(own.lags)) }
         }
         let now = time(nil)
         facts.certificates = certificates().map { (Self.use(of: $0.key), Int($0.end) - now) }

@@ -19,6 +19,7 @@ struct ScrapeFacts: Sendable {
     var conflicts: UInt64 = 0
     /// Of the writes of each region, under the name of its label.
     var lags: [(region: String, median: Duration, percentile99: Duration)] = []
+    var lagTotals: [(name: String, item: LagTotal)] = []
     /// Seconds until each ends, by what it is for.
     var certificates: [(use: String, seconds: Int)] = []
     /// Bytes, by the name of the budget.
@@ -96,11 +97,18 @@ struct ScrapeLabels: Sendable {
         }
     }
 
+    /// Regions keep their labels from here for the quantiles, because every region with quantiles has a total.
+    mutating func bounded(_ totals: [String: LagTotal]) -> [(name: String, item: LagTotal)] {
+        regions.group(totals.sorted { $0.key < $1.key }.map { ($0.key.isEmpty ? "none" : $0.key, $0.value) }) { $0.add($1) }
+    }
+
     /// Quantiles cannot be added up: of regions that share a label the slowest is told.
-    mutating func bounded(_ lags: [ArrivalLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
+    func bounded(_ lags: [ArrivalLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
         let named = lags.compactMap { lag -> (name: String, item: ArrivalLag)? in
             if case .region(let name) = lag.origin { (name.isEmpty ? "none" : name, lag) } else { nil }
         }
+        // A copy, so that an idle region does not lose the label of its total.
+        var regions = regions
         return regions.group(named) { slowest, lag in
             (slowest.median, slowest.percentile99) = (max(slowest.median, lag.median), max(slowest.percentile99, lag.percentile99))
         }.map { ($0.name, $0.item.median, $0.item.percentile99) }

@@ -108,6 +108,7 @@ extension NodeDriver {
         hosts[actor]?.toldAt = time(of: ownCondition.lookedAt ?? now)
         hosts[actor]?.obstacles = watch?.obstacles(sight).map(\.text) ?? []
         hosts[actor]?.lags = watch?.origins.lags(now: now) ?? []
+        hosts[actor]?.lagTotals = watch?.origins.totals ?? [:]
         return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }
     }
 }

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaProtocol
 
 /// How long writes took to get here, by the region in which they were made, and in a small cluster by their host.
@@ -11,7 +12,9 @@ struct OriginLags {
     private var members: [ActorID: (region: String, isPresent: Bool)] = [:]
     private var present = 0
     /// Of those that wrote lately.
-    private var windows: [(origin: ArrivalLag.Origin, window: LagWindow)] = []
+    private var windows: [(origin: ArrivalLag.Origin, window: LagWindow, total: LagTotal)] = []
+    /// The totals of windows that were given up, for at most `regionLimit` regions.
+    private var formerTotals: [String: LagTotal] = [:]
     /// Where in `windows` the writes of a member count, so that a write costs one look-up.
     private var places: [ActorID: [Int]] = [:]
 
@@ -28,7 +31,10 @@ struct OriginLags {
     }
 
     mutating func record(_ lag: Duration, of actor: ActorID, now: Instant) {
-        for place in places[actor] ?? findPlaces(of: actor) { windows[place].window.record(lag, now: now) }
+        for place in places[actor] ?? findPlaces(of: actor) {
+            windows[place].window.record(lag, now: now)
+            windows[place].total.add(LagTotal(count: 1, sum: lag))
+        }
     }
 
     private mutating func findPlaces(of actor: ActorID) -> [Int] {
@@ -40,7 +46,7 @@ struct OriginLags {
                 found.append(place)
             } else if windows.count(where: { $0.origin.isHost == origin.isHost }) < (origin.isHost ? Self.hostLimit : Self.regionLimit) {
                 found.append(windows.count)
-                windows.append((origin, LagWindow()))
+                windows.append((origin, LagWindow(), LagTotal()))
             }
         }
         places[actor] = found
@@ -49,15 +55,28 @@ struct OriginLags {
 
     /// Of the last two minutes. Whoever wrote nothing in them gives its window up.
     mutating func lags(now: Instant) -> [ArrivalLag] {
-        let lags = windows.compactMap { origin, window -> ArrivalLag? in
+        let lags = windows.compactMap { origin, window, _ -> ArrivalLag? in
             guard let median = window.percentile(50, now: now), let high = window.percentile(99, now: now) else { return nil }
             return ArrivalLag(origin, median: median, percentile99: high)
         }
         if lags.count < windows.count {
+            for (origin, _, total) in windows where !lags.contains(where: { $0.origin == origin }) {
+                guard case .region(let name) = origin, formerTotals[name] != nil || formerTotals.count < Self.regionLimit else { continue }
+                formerTotals[name, default: LagTotal()].add(total)
+            }
             windows.removeAll { each in !lags.contains { $0.origin == each.origin } }
             places.removeAll()
         }
         return lags
+    }
+
+    /// Since the start, by region.
+    var totals: [String: LagTotal] {
+        var totals = formerTotals
+        for (origin, _, total) in windows {
+            if case .region(let name) = origin { totals[name, default: LagTotal()].add(total) }
+        }
+        return totals
     }
 }
 

@@ -91,6 +91,9 @@ import Testing
         }
         let (early, late) = (origins.lags(now: .zero + .seconds(100)), origins.lags(now: .zero + .seconds(150)))
         #expect(early == expected && late == [])
+        // The totals outlive the window.
+        origins.record(.milliseconds(270), of: writer, now: .zero + .seconds(150))
+        #expect(origins.totals.mapValues(\.count) == ["r1": 101] && origins.totals["r1"]?.sum == .seconds(1))
     }
 
     @Test("lags by origin: a large cluster has those of regions only, and of a bounded number")

@@ -6,6 +6,8 @@ package struct FollowingLoad: Hashable, Sendable {
         package var id: SubscriptionID
         /// With its parameters written out.
         package var sql: String
+        /// Every table that the result may depend on.
+        package var tables: [String]
         package var listeners: Int
         package var rows: Int
         package var cost: Duration
@@ -37,7 +39,8 @@ extension Subscriptions {
             let next = subscription.clients.lazy.map(\.next).min() ?? .max
             return FollowingLoad.Query(
                 id: subscription.id, sql: identity.utf8.firstIndex(of: 0).map { String(identity[..<$0]) } ?? identity,
-                listeners: subscription.clients.count, rows: subscription.result.count, cost: subscription.cost.total,
+                tables: subscription.plan.tables, listeners: subscription.clients.count, rows: subscription.result.count,
+                cost: subscription.cost.total,
                 backlog: subscription.lastChange + 1 - min(next, subscription.lastChange + 1),
                 stalled: now - (subscription.clients.lazy.filter(\.isBusy).map(\.busySince).min() ?? now))
         }

@@ -24,11 +24,11 @@ final class APIHandler: AnyThreadHandler {
     private let turns = Turns()
     let memory: StatementMemory
     /// What `/v1/cluster` answers; nil: it and its page are switched off.
-    let overview: SharedAnswer?
+    let overview: SharedAnswer<ClusterAnswer>?
 
     init(
         backend: any AgentBackend, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
-        problems: @escaping @Sendable () -> [String] = { [] }, overview: SharedAnswer? = nil
+        problems: @escaping @Sendable () -> [String] = { [] }, overview: SharedAnswer<ClusterAnswer>? = nil
     ) {
         self.overview = overview
         self.problems = problems

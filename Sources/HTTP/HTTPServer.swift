@@ -26,8 +26,8 @@ public final class HTTPServer: Sendable {
         public var writingOrigins: [String] = []
         /// What `GET /v1/status` tells besides what the node knows, a sentence each; called at each request.
         public var problems: @Sendable () -> [String] = { [] }
-        /// Makes the JSON of `GET /v1/cluster`, or nil once the node is shut down. Without it that route and its page are switched off.
-        package var overview: (@Sendable () async -> [UInt8]?)?
+        /// Makes the answer to `GET /v1/cluster`, or nil once the node is shut down. Without it that route and its page are off.
+        package var overview: (@Sendable () async -> ClusterAnswer?)?
 
         public init() {}
     }

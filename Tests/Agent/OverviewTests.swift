@@ -2,12 +2,12 @@
 
 import PatinaAccess
 import PatinaJSON
-import PatinaProtocol
 import PatinaStore
 import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaProtocol
 
 @Suite struct OverviewTests {
     private static let now: Int64 = 1_800_000_000_000
@@ -33,6 +33,33 @@ import Testing
 
     private static func overview(_ reports: [HostReport], troubles: [Trouble] = []) -> JSONValue {
         ClusterOverview(time: now, status: AgentStatus(actor: actor(1)), reports: reports, troubles: troubles).json
+    }
+
+    @Test("overview: a token sees keys, reasons and queries only of tables that it may read")
+    func rights() {
+        var (audit, status, reading) = (AuditStatus(), AgentStatus(actor: Self.actor(1)), NodeReading())
+        var groups: [JSONValue] = []
+        for table in ["mine", "other"] {
+            audit.add(AuditStatus.Finding(table: table, key: PackedKey.encode([.text("\(table)-audited")])))
+            groups.append(.members(("table", .string(table)), ("reason", .string("\(table)-why")), ("first_key", .string("\(table)-held"))))
+        }
+        for tables in [["mine"], ["mine", "other"], []] {
+            var subscription = NodeReading.Subscription(id: "\(tables.count)", sql: tables.count == 1 ? "mine-query" : "other-query")
+            subscription.tables = tables
+            reading.subscriptions.append(subscription)
+        }
+        status.audit = audit
+        let overview = ClusterOverview(time: Self.now, status: status, reading: reading, unapplied: groups)
+        func shown(reading tables: Rights.Tables) -> [String] {
+            var rights = Rights(name: "token")
+            (rights.administers, rights.read) = (true, tables)
+            let text = String(decoding: overview.json(for: rights).json(), as: UTF8.self)
+            return ["mine", "other"].flatMap { table in ["audited", "why", "held", "query"].map { "\(table)-\($0)" } }
+                .filter { text.contains($0) }
+        }
+        #expect(shown(reading: .named([])) == [])
+        #expect(shown(reading: .named(["mine"])) == ["mine-audited", "mine-why", "mine-held", "mine-query"])
+        #expect(shown(reading: .all).count == 8)
     }
 
     private static func kinds(_ overview: JSONValue) -> [String?] { (overview["attention"]?.array ?? []).map { $0["kind"]?.string } }

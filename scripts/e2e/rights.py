@@ -3,7 +3,7 @@
 import json
 import re
 
-from harness import Workspace, check, check_equal
+from harness import Agent, Workspace, check, check_equal, wait_until
 from tokens import Host, body_of, first_status
 
 STATEMENTS = [
@@ -50,3 +50,27 @@ def test_same_answers(workspace: Workspace) -> None:
     logged = body_of(host.curl("everything").ask("POST /v1/queries", "SELECT token, table_name FROM __patina_writes WHERE updated"))
     rows = [line["row"][1] for line in map(json.loads, logged.splitlines()) if "row" in line]
     check_equal(rows, [["(everything)", "salaries"], ["app", "mine"]], "the log of writes")
+
+
+def test_diagnostics(workspace: Workspace) -> None:
+    """An administrator sees queries and keys only of tables that it may read, also while a shared answer is cached."""
+    host = Host(workspace, api='authorization = { bearer-token = "everything" }\ncluster_page = true')
+    tables = "".join(f"CREATE TABLE {name} (id TEXT NOT NULL PRIMARY KEY, v @);" for name in ("mine", "salaries"))
+    (host.agent.directory / "schema.sql").write_text(tables.replace("@", "INTEGER").replace(");", ") STRICT;"))
+    host.create("admin", "--administer")
+    host.create("reader", "--administer", "--read", "mine")
+    host.agent.start()
+    peer = Agent(workspace, "peer", [host.agent], schema=tables.replace("@", "")).start()
+    peer.client().execute(*(f"INSERT INTO {name} VALUES ('{name}-key', 'text')" for name in ("mine", "salaries")))
+    queries = {"mine-query": "SELECT id FROM mine WHERE v = ?", "salaries-query": "SELECT id FROM mine NATURAL JOIN salaries WHERE v = ?"}
+    for parameter, sql in queries.items():
+        check_equal(first_status(host.curl("everything").follow("POST /v1/subscriptions", [sql, [parameter]])), 200, sql)
+    secrets = ["mine-key", "mine-query", "salaries-key", "salaries-query"]
+
+    def shown(token: str) -> list[str]:
+        answers = [host.curl(token).ask(f"GET /v1/{route}") for route in ("cluster", "status", "health")]
+        check_equal([status for status, _ in answers], [200] * 3, f"statuses for {token}")
+        return [secret for secret in secrets if any(secret in text for _, text in answers)]
+
+    wait_until(lambda: shown("everything") == secrets, 60, "the unrestricted token sees everything", pause=0.3)
+    check_equal([shown(token) for token in ("admin", "reader", "everything")], [[], secrets[:2], secrets], "what each token sees")

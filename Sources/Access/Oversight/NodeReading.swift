@@ -27,6 +27,8 @@ package struct NodeReading: Hashable, Sendable {
     package struct Subscription: Hashable, Sendable {
         package var id: String
         package var sql: String
+        /// Every table that the query may read; empty if that is not known.
+        package var tables: [String] = []
         package var listeners = 0
         package var rows: UInt64 = 0
         /// What keeping it up to date has taken since the start.

@@ -53,7 +53,10 @@ struct HTTPDoor: Door {
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = house.configuration.gossip.ownNames
         if api.hasClusterPage {
-            settings.overview = { [overseer = house.overseer] in await overseer.overview(withLags: true)?.json.json() }
+            settings.overview = { [overseer = house.overseer] in
+                guard let overview = await overseer.overview(withLags: true) else { return nil }
+                return ClusterAnswer { overview.json(for: $0).json() }
+            }
         }
         settings.limits.bodyBytes = api.maximumBodyBytes
         settings.limits.web.bodiesBytes = memory.bodiesBytes

@@ -1,6 +1,7 @@
 import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
+import PatinaStore
 
 /// The cluster as one node sees it at one moment: what `GET /v1/cluster`, its page and `patina status` show. `docs/status.md` has its
 /// fields.
@@ -34,37 +35,42 @@ struct ClusterOverview: Sendable {
     /// When the last comparison of rows came to its end, in milliseconds since 1970.
     var lastAudit: Int64?
 
-    var json: JSONValue {
+    /// With everything in it, for the admin socket and for clients that may read all tables.
+    var json: JSONValue { json(for: .everything) }
+
+    /// Keys, values and queries are null unless the token may read their tables.
+    func json(for rights: Rights) -> JSONValue {
         let hosts = OverviewHost.all(reports, ownTroubles: troubles)
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
-            ("problems", .array(troubles.map(JSONValue.trouble))), ("database", reading.map(database) ?? .null), ("unapplied", waiting),
-            ("audit", audit), ("certificates", .array(certificates.map(Self.describe))),
+            ("problems", .array(troubles.map(JSONValue.trouble))), ("database", reading.map { database($0, rights) } ?? .null),
+            ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
             ("copy", status.copy.map(Self.describe) ?? .null))
     }
 
-    private func database(_ reading: NodeReading) -> JSONValue {
+    private func database(_ reading: NodeReading, _ rights: Rights) -> JSONValue {
         let tables = reading.tables.sorted { ($1.bytes ?? 0, $0.name) < ($0.bytes ?? 0, $1.name) }.prefix(Limits.tables)
         return .members(
             ("bytes", .unsigned(reading.databaseBytes)), ("log_bytes", .unsigned(reading.logBytes)),
             ("table_count", .integer(Int64(reading.tables.count))), ("tables", .array(tables.map(Self.describe))),
             ("subscription_count", .integer(Int64(reading.subscriptions.count))),
-            ("subscriptions", .array(reading.subscriptions.prefix(Limits.subscriptions).map(Self.describe))))
+            ("subscriptions", .array(reading.subscriptions.prefix(Limits.subscriptions).map { Self.describe($0, rights) })))
     }
 
-    private var waiting: JSONValue {
+    private func waiting(_ rights: Rights) -> JSONValue {
         .members(
             ("waiting_versions", .integer(Int64(status.waitingVersions))), ("refused", .integer(Int64(status.heldValues))),
-            ("groups", unapplied.map(JSONValue.array) ?? .null))
+            ("groups", unapplied.map { groups in .array(groups.map { Self.describe(group: $0, rights) }) } ?? .null))
     }
 
-    private var audit: JSONValue {
+    private func audit(_ rights: Rights) -> JSONValue {
         let audit = status.audit
         let open = audit.unresolved.map { finding in
             JSONValue.members(
-                ("table", .string(finding.table)), ("key", Self.short(finding.keyText)), ("cause", .string(finding.cause.rawValue)))
+                ("table", .string(finding.table)), ("key", rights.seesRows(of: finding.table) ? Self.short(finding.keyText) : .null),
+                ("cause", .string(finding.cause.rawValue)))
         }
         return .members(
             ("rows", .unsigned(audit.rows)), ("passes", .unsigned(audit.passes)), ("last_pass", .maybe(lastAudit)),
@@ -79,9 +85,17 @@ struct ClusterOverview: Sendable {
             ("last_writer", .maybe(table.lastWriter?.description)), ("last_written", .maybe(table.lastWritten)))
     }
 
-    private static func describe(_ subscription: NodeReading.Subscription) -> JSONValue {
-        .members(
-            ("id", .string(subscription.id)), ("sql", short(subscription.sql)), ("listeners", .integer(Int64(subscription.listeners))),
+    /// A reason is an error message of SQLite, which may quote the value or the table's definition.
+    private static func describe(group: JSONValue, _ rights: Rights) -> JSONValue {
+        guard case .object(let members) = group, let table = group["table"]?.string, !rights.seesRows(of: table) else { return group }
+        return .object(members.map { ["table", "column", "count", "bytes"].contains($0.key) ? $0 : JSONValue.Member($0.key, .null) })
+    }
+
+    private static func describe(_ subscription: NodeReading.Subscription, _ rights: Rights) -> JSONValue {
+        let isShown = rights.readsEverything || !subscription.tables.isEmpty && subscription.tables.allSatisfy(rights.mayRead)
+        return .members(
+            ("id", .string(subscription.id)), ("sql", isShown ? short(subscription.sql) : .null),
+            ("listeners", .integer(Int64(subscription.listeners))),
             ("rows", .unsigned(subscription.rows)), ("cost_seconds", .inSeconds(subscription.cost)),
             ("backlog", .unsigned(subscription.backlog)), ("stalled_seconds", .inSeconds(subscription.stalled)))
     }
@@ -100,4 +114,8 @@ struct ClusterOverview: Sendable {
         let beginning = text.prefix(Limits.text)
         return .string(beginning.endIndex == text.endIndex ? text : String(beginning) + "…")
     }
+}
+
+extension Rights {
+    fileprivate func seesRows(of table: String) -> Bool { readsEverything || mayRead(table) }
 }

@@ -191,13 +191,15 @@ extension ClusterPage {
           show("subscriptions-note", `${whole(database.subscription_count)} at this host`,
             part(subscriptions, database.subscription_count, "dearest"));
           show("subscription-list", subscriptions.length ? listing("Subscriptions", [
-            { name: "Query", kind: "prose", cell: ({ id, sql }) => h("span", { class: "mono", title: id }, visible(sql)) },
+            { name: "Query", kind: "prose", cell: ({ id, sql }) => h("span", { class: "mono", title: id }, permitted(sql)) },
             amount("Listeners", "listeners", whole), amount("Rows", "rows", whole),
             amount("Cost so far", "cost_seconds", meter(delay, subscriptions, "cost_seconds")),
             amount("Backlog", "backlog", (changes, { stalled_seconds: stalled }) =>
               stalled >= 1 ? tinted("warning", `${whole(changes)}, stalled for ${span(stalled)}`) : changes ? whole(changes) : dim("none")),
           ], subscriptions, ({ id }) => id) : empty("Nobody follows a query here."));
         }
+
+        function permitted(text) { return text === null ? dim("hidden: the token may not read the table") : visible(text); }
 
         function showChecks({ unapplied, audit, certificates, problems, time }) {
           const { waiting_versions: waiting, refused, groups } = unapplied;
@@ -206,7 +208,7 @@ extension ClusterPage {
           show("row-list", groups?.length ? listing("Waiting and refused rows", [
             { name: "Table", cell: ({ table, column }) =>
               table ? h("span", { class: "mono" }, visible(column ? `${table}.${column}` : table)) : "whole versions" },
-            { name: "Why", kind: "prose", cell: ({ reason }) => visible(reason) },
+            { name: "Why", kind: "prose", cell: ({ reason }) => permitted(reason) },
             { name: "First key", kind: "prose", cell: ({ first_key: key }) => key && h("span", { class: "mono" }, visible(key)) },
             amount("How many", "count", whole), amount("Size", "bytes", size),
           ], groups, ({ table, column, reason }) => `${table} ${column} ${reason}`)
@@ -222,7 +224,7 @@ extension ClusterPage {
               tile("Others to mend", whole(audit.mended_elsewhere)), tile("Still differing", whole(open), null, open ? "warning" : "")),
             audit.open.length > 0 && h("div", { class: "below" }, listing("Rows that differ", [
               { name: "Table", cell: ({ table }) => h("span", { class: "mono" }, visible(table)) },
-              { name: "Key", kind: "prose", cell: ({ key }) => h("span", { class: "mono" }, visible(key)) },
+              { name: "Key", kind: "prose", cell: ({ key }) => h("span", { class: "mono" }, permitted(key)) },
               { name: "Why", kind: "prose", cell: ({ cause }) => causes[cause] ?? cause },
             ], audit.open, ({ table, key }) => `${table} ${key}`)));
           const left = ({ ends, key }) => ends <= time ? tinted("critical", "ended")

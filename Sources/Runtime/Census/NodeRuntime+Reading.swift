@@ -28,6 +28,7 @@ extension NodeRuntime: ReadingSource {
 extension NodeReading.Subscription {
     init(_ load: FollowingLoad.Query) {
         self.init(id: load.id.description, sql: load.sql)
+        tables = load.tables
         (listeners, rows, cost, backlog, stalled) = (load.listeners, UInt64(load.rows), load.cost, load.backlog, load.stalled)
     }
 }

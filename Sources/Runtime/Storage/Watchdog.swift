@@ -37,12 +37,13 @@ final class Watchdog: Sendable {
     /// The connection behind a gate is closed.
     func forget(_ gate: InterruptGate) { state.withLock { state in state.gates.removeAll { $0 === gate } } }
 
-    /// Statements that were told to end and go on, for an operator.
+    /// Statements that were told to end and go on, for an operator. Their text is left out: problems are shown to tokens
+    /// that may not read the tables, and are sent to all members.
     var overdue: [String] {
         let gates = state.withLock { $0.gates }
         return gates.compactMap { gate in
             gate.overdue(since: .now - patience).map {
-                "a statement was told to end \($0.time.components.seconds) s ago and goes on: \($0.text)"
+                "a statement was told to end \($0.time.components.seconds) s ago and goes on: the log has its text"
             }
         }
     }

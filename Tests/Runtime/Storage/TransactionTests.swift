@@ -133,7 +133,7 @@ import Testing
         gate.allow(.zero, for: "SELECT endless")
         var named: [String] = []
         while named.isEmpty { named = watchdog.overdue }
-        #expect(named.first?.hasSuffix("goes on: SELECT endless") == true)
+        #expect(named.first?.hasSuffix("goes on: the log has its text") == true)
         gate.leave()
         #expect(watchdog.overdue == [])
     }

@@ -42,6 +42,7 @@ tests)
         git ca-certificates                                     # what the Swift package manager calls
         curl python3 python3-venv                               # the end-to-end tests
         openssl libxxhash0                                      # judge certificates and hashes in the end-to-end tests
+        strace                                                  # interrupts certificate renewals in the end-to-end tests
         iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests
         chromium                                                # looks at report pages in the end-to-end tests
         node-react node-react-dom                               # what the hooks of the TypeScript client are tested with

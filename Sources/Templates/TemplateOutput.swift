@@ -15,6 +15,8 @@ struct TemplateOutput {
     private var place: FileDestination?
     /// How the destination looked when all was done.
     private var known: DestinationMark?
+    /// The owner and mode that the file had last. A file that was deleted must not come back readable by more users.
+    private var ownership: FileOwnership?
     /// Of the text that it got last; nil before the first, and after one that failed on its way.
     private var written: Int?
     /// Whether the file has been changed by hand or by another program, and was left so.
@@ -40,6 +42,7 @@ struct TemplateOutput {
     /// knows more than the template.
     mutating func hasMoved() -> Bool {
         guard let known else { return true }
+        ownership = FileOwnership(of: destination) ?? ownership
         switch known.change {
         case .none: return false
         case .moved: return true
@@ -102,6 +105,7 @@ struct TemplateOutput {
 
     private mutating func write(_ bytes: [UInt8], to path: String, isFirst: Bool) throws(SystemError) -> Bool {
         let folder = Files.parent(of: path) ?? "/"
+        ownership = FileOwnership(of: path) ?? ownership
         guard (try? Files.read(path)) != bytes else {
             // Where no mark can be made, nobody knows whether an earlier process got as far as the command.
             if isFirst, !Files.takesNewFiles(folder) { isDue = true }
@@ -109,7 +113,7 @@ struct TemplateOutput {
         }
         try Files.makeDirectory(folder)
         if !command.isEmpty, let mark, Files.takesNewFiles(folder) { try Files.mark(mark) }
-        try Files.renew(path, with: bytes)
+        try Files.renew(path, with: bytes, former: ownership)
         return true
     }
 

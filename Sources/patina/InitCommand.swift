@@ -70,6 +70,10 @@ struct InitInvite: ParsableCommand {
         else { throw Failure("this host is in no cluster: invitations are made where `patina init cluster` ran") }
         let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), authorityKey: caKey)
         Output.line(invitation.text)
+        var output = stat()
+        if fstat(STDOUT_FILENO, &output) == 0, output.st_mode & S_IFMT == S_IFREG, output.st_mode & S_IROTH != 0 {
+            Output.error("warning: the invitation holds a private key, and all users may read its file: run `chmod 600` on that file")
+        }
         guard isatty(STDOUT_FILENO) == 1 else { return }
         Output.error("\nRun `patina init join` at \(invitation.address.host), and paste the lines above. They are a secret.")
     }
@@ -93,15 +97,17 @@ struct InitRenew: ParsableCommand {
         commandName: "renew", abstract: "Replaces the certificate and key of this member with those of a new invitation on standard input.",
         discussion: """
             Certificates end after a year; the log and /v1/status warn 14 days before. The invitation must be for this host's address, \
-            and of its authority. An agent that runs takes the files within 30 seconds.
+            and of its authority. An agent that runs takes the files within 30 seconds. The files keep their links, mode, owner and \
+            encoding, and an interrupted renewal leaves a working pair.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() throws {
         let invitation = try Invitation.fromInput()
-        let files = try HostSetup.renew(global.configuration(), by: invitation)
-        Output.error("wrote \(files.certificate) and \(files.key)")
+        for pair in try HostSetup.renew(global.configuration(), by: invitation) {
+            Output.error("wrote \(pair.certificate)" + (pair.key == pair.certificate ? "" : " and \(pair.key)"))
+        }
     }
 }
 

@@ -73,6 +73,25 @@ import Testing
         }
     }
 
+    @Test("files: a secret is not taken from its owner, and no other group gains access", .enabled(if: geteuid() == 0, "needs root"))
+    func secrets() throws {
+        let symbol = try #require(dlsym(nil, "setfsuid"))
+        let become = unsafeBitCast(symbol, to: (@convention(c) (uid_t) -> CInt).self)
+        try inDirectory { directory in
+            let path = "\(directory)/key"
+            try Files.write([1], to: path)
+            try #require(chown(directory, 1_234, 0) == 0 && chown(path, 4_321, 4_321) == 0 && chmod(path, 0o640) == 0)
+            _ = become(1_234)
+            defer { _ = become(0) }
+            #expect(throws: SystemError.self) { try Files.renewSecret(path, with: [2]) }
+            #expect(try Files.list(directory) == ["key"])
+            try Files.renew(path, with: [3])
+            var status = stat()
+            try #require(stat(path, &status) == 0)
+            #expect(status.st_gid != 4_321 && status.st_mode & 0o7777 == 0o600)
+        }
+    }
+
     @Test("files: where a path leads, through links to what is there or not yet")
     func destinations() throws {
         try inDirectory { directory in

@@ -15,6 +15,19 @@ import Testing
         try body(folder)
     }
 
+    @Test("template destination: a private file that was deleted comes back private")
+    func deletedPrivateFile() throws {
+        try withFolder { folder in
+            var output = TemplateOutput(try TemplateRule(argument: "x:\(folder)/secret"))
+            #expect(try output.write("text"))
+            try #require(chmod("\(folder)/secret", 0o640) == 0)
+            _ = output.hasMoved()
+            try Files.remove("\(folder)/secret")
+            #expect(try output.write("text"))
+            #expect(try FileManager.default.attributesOfItem(atPath: "\(folder)/secret")[.posixPermissions] as? Int == 0o640)
+        }
+    }
+
     @Test("template destination: a link to a file that is not there yet stays a link")
     func dangling() throws {
         try withFolder { folder in

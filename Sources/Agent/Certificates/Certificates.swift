@@ -1,5 +1,6 @@
 import CGnuTLS
 import Glibc
+import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
 
@@ -79,24 +80,35 @@ public enum Certificates {
     package static func generate(
         _ holder: Holder, as paths: AgentConfiguration.KeyPair, validity: Duration? = nil, force: Bool, dialect: Dialect = .patina
     ) throws(CertificateError) {
-        let files = CertificateFiles(certificatePath: paths.certificate, keyPath: paths.key)
-        try files.demandAbsence(unless: force || dialect == .corrosion)
-        let made: Issued
+        func demandAbsence() throws(CertificateError) {
+            guard !force, dialect == .patina else { return }
+            for path in [paths.certificate, paths.key] where Files.exists(path) || (try? Files.linkTarget(path)) != nil {
+                throw .exists(path: path)
+            }
+        }
+        try demandAbsence()
+        let (made, trustFile) = try make(for: holder, validity: validity, dialect: dialect)
+        if let folder = Files.parent(of: paths.certificate) {
+            do throws(SystemError) { try Files.makeDirectory(folder) } catch { throw .unwritable(path: folder, reason: error.reason) }
+        }
+        try KeyPairReplacement.exclusively(key: paths.key) { () throws(CertificateError) in
+            // Another command may have had the lock first.
+            try demandAbsence()
+            try KeyPairReplacement(made, for: [paths], trustFile: trustFile)
+                .write(keyMode: dialect == .patina ? 0o600 : 0o644, protectsKeys: dialect == .patina)
+        }
+    }
+
+    /// - Returns: also the certificate file of the CA that signed it.
+    private static func make(for holder: Holder, validity: Duration?, dialect: Dialect) throws(CertificateError) -> (Issued, String?) {
+        let (leaf, authority): (Leaf, AgentConfiguration.KeyPair)
         switch holder {
-        case .authority:
-            made = try makeAuthority(dialect: dialect)
-        case .server(let hosts, let authority):
-            made = try makeLeaf(.server(names(of: hosts)), by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
-        case .client(let authority):
-            made = try makeLeaf(.client, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
-        case .program(let authority):
-            made = try makeLeaf(.program, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect)
+        case .authority: return (try makeAuthority(dialect: dialect), nil)
+        case .server(let hosts, let files): (leaf, authority) = (.server(try names(of: hosts)), files)
+        case .client(let files): (leaf, authority) = (.client, files)
+        case .program(let files): (leaf, authority) = (.program, files)
         }
-        try files.makeFolder()
-        switch dialect {
-        case .patina: try files.write(certificate: made.certificate, key: made.key, replacing: force)
-        case .corrosion: try files.overwrite(certificate: made.certificate, key: made.key)
-        }
+        return (try makeLeaf(leaf, by: Signer(authority, dialect: dialect), validity: validity, dialect: dialect), authority.certificate)
     }
 
     // MARK: Making

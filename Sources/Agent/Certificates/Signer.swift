@@ -1,3 +1,5 @@
+import PatinaIO
+
 extension Certificates {
     /// The reason in `CertificateError.malformed` when a file has no key.
     package static let noKeyReason = "it is not a private key in PEM form"
@@ -9,7 +11,8 @@ extension Certificates {
 
         /// - Parameter dialect: which file is named when both are wrong; Corrosion looks at the key first.
         init(_ files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
-            let texts = Issued(certificate: try CertificateFiles.read(files.certificate), key: try CertificateFiles.read(files.key))
+            let certificates = try CertificateFiles.certificates(in: files.certificate).flatMap { $0 }
+            let texts = Issued(certificate: certificates, key: try CertificateFiles.read(files.key))
             try self.init(texts, of: files, dialect: dialect)
         }
 
@@ -19,7 +22,11 @@ extension Certificates {
         init(_ texts: Issued, of files: AgentConfiguration.KeyPair, dialect: Dialect = .patina) throws(CertificateError) {
             let blocks = [texts.certificate] + pemBlocks("CERTIFICATE", in: String(decoding: texts.certificate, as: UTF8.self))
             let certificates = blocks.compactMap { try? X509Certificate(pem: $0) }
-            let key = try? X509Key(pem: texts.key)
+            let own = KeyFile.key(in: texts.key, isDER: false) { pem in
+                guard let key = try? X509Key(pem: pem) else { return false }
+                return certificates.contains { $0.isAuthority && key.belongs(to: $0) }
+            }
+            let key = try? X509Key(pem: own)
             if certificates.isEmpty, key != nil || dialect == .patina {
                 throw .malformed(path: files.certificate, reason: "it is not a certificate in PEM form")
             }

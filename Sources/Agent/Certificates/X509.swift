@@ -128,6 +128,11 @@ final class X509Certificate {
         return gnutls_x509_crt_get_basic_constraints(handle, &critical, &authority, &pathLength) >= 0 && authority != 0
     }
 
+    /// Whether it names itself as its issuer, as a root CA does.
+    var isSelfIssued: Bool { gnutls_x509_crt_check_issuer(handle, handle) != 0 }
+
+    func isSame(as other: X509Certificate) -> Bool { withExtendedLifetime(other) { gnutls_x509_crt_equals(handle, other.handle) != 0 } }
+
     /// Whether it is for an IP address or a DNS name.
     func names(_ host: String) -> Bool { gnutls_x509_crt_check_hostname(handle, host) != 0 }
 
@@ -171,6 +176,13 @@ func pemText(_ label: String, _ bytes: [UInt8]) throws(X509Error) -> [UInt8] {
     var text = gnutls_datum_t()
     try X509Error.check("gnutls_pem_base64_encode2", withDatum(bytes) { gnutls_pem_base64_encode2(label, $0, &text) })
     return taken(text)
+}
+
+/// The bytes inside the first PEM block of a text.
+func derBytes(of pem: [UInt8]) throws(X509Error) -> [UInt8] {
+    var bytes = gnutls_datum_t()
+    try X509Error.check("gnutls_pem_base64_decode2", withDatum(pem) { gnutls_pem_base64_decode2(nil, $0, &bytes) })
+    return taken(bytes)
 }
 
 private func withDatum(_ bytes: [UInt8], _ body: (UnsafePointer<gnutls_datum_t>) -> CInt) -> CInt {

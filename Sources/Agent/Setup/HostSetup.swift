@@ -65,33 +65,6 @@ package struct HostSetup {
         return outcome
     }
 
-    /// Puts the certificate and the key of an invitation in the place of those that a member has, and returns their paths.
-    package static func renew(_ configuration: AgentConfiguration, by invitation: Invitation) throws -> AgentConfiguration.KeyPair {
-        let (files, authority): (AgentConfiguration.KeyPair, String)
-        switch configuration.gossip.security {
-        case .mutual(let pair, let file, _), .server(let pair, let file?): (files, authority) = (pair, file)
-        case .plaintext, .server(_, nil): throw SetupError("this host has no certificate of an authority: `patina init join` gives it one")
-        }
-        let own = configuration.gossip.external ?? configuration.gossip.bind
-        guard own.isUnspecified ? invitation.address.isOfThisMachine : own.host == invitation.address.host else {
-            throw SetupError("the invitation is for \(invitation.address.host), and this host is \(own.host): invite that address")
-        }
-        let text = String(decoding: try CertificateFiles.read(authority), as: UTF8.self)
-        let trusted = pemBlocks("CERTIFICATE", in: text).compactMap { try? X509Certificate(pem: $0) }
-        guard try X509Certificate(pem: invitation.member.certificate).isSigned(byOneOf: trusted) else {
-            throw SetupError("the invitation is of another cluster: its authority is not in \(authority)")
-        }
-        let formerKey = try CertificateFiles.read(files.key)
-        try Files.renew(files.key, with: invitation.member.key)
-        do {
-            try Files.renew(files.certificate, with: invitation.member.certificate)
-        } catch {
-            try? Files.renew(files.key, with: formerKey)
-            throw error
-        }
-        return files
-    }
-
     // MARK: Looking
 
     /// The configuration that is there, of an agent that is alone, as the package installs one. That of any other is refused.
@@ -208,7 +181,7 @@ package struct HostSetup {
             // The configuration comes last: with it the host counts as set up.
             if let former {
                 try files.file(formerFile, former.bytes, mode: 0o600)
-                try Files.renew(configurationFile, with: Array(text.utf8))
+                try Files.renewSecret(configurationFile, with: Array(text.utf8))
             } else {
                 try files.folder("\(folder)/schema")
                 try files.file(configurationFile, Array(text.utf8))

@@ -51,8 +51,7 @@ extension Invitation {
         guard !known.isEmpty else {
             throw SetupError("the configuration does not say where others reach this host: set gossip.external_addr")
         }
-        // The certificates alone: some keep the key in the same file.
-        let text = String(decoding: try CertificateFiles.read(authority), as: UTF8.self)
+        let text = String(decoding: try CertificateFiles.certificates(in: authority).joined(), as: UTF8.self)
         self.init(
             address: address, bootstrap: known.filter { $0 != address.description },
             member: try Certificates.makeMember(at: address, by: signer), authorities: pemBlocks("CERTIFICATE", in: text).flatMap { $0 })

@@ -76,7 +76,7 @@ package struct TokenFile: Sendable {
         let bytes = Array(try edit(isNew ? TokenList("", file: path) : read()).text.utf8)
         do throws(SystemError) {
             guard bytes.count <= Self.byteLimit else { throw SystemError("write", code: EFBIG) }
-            if isNew { try make(real, in: folder, bytes) } else { try Files.renew(real, with: bytes) }
+            if isNew { try make(real, in: folder, bytes) } else { try Files.renewSecret(real, with: bytes) }
         } catch {
             throw fault(error)
         }

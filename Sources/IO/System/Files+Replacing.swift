@@ -10,14 +10,78 @@ extension Files {
     }
 
     /// Gives a file other content, and leaves it its mode, its owner, its access lists and its other attributes, as far as this process
-    /// may set them. One that is not there is made.
+    /// may set them. Symbolic links are followed and stay links. A missing file is created with the mode 0644.
     ///
     /// It is replaced at once, as by `replace`. Only where that is impossible, because the file is a mount of its own or its directory
     /// takes no new ones, or where somebody who reads it could not read the new one, because this process may not give it to its owner, it
     /// is written in place: whoever reads it meanwhile may see a part.
-    public static func renew(_ path: String, with bytes: [UInt8]) throws(SystemError) {
-        var old = stat()
-        guard lstat(path, &old) == 0, old.st_mode & S_IFMT == S_IFREG else { return try replace(path, with: bytes) }
+    public static func renew(_ path: String, with bytes: [UInt8]) throws(SystemError) { try renew(path, with: bytes, former: nil) }
+
+    /// As `renew`, but a missing file gets the owner and mode that it had before.
+    package static func renew(_ path: String, with bytes: [UInt8], former: FileOwnership?) throws(SystemError) {
+        let path = try target(of: path)
+        if let old = try existing(path) { return try rewrite(path, old, with: bytes, mayChangeOwner: true) }
+        try replace(path, with: bytes, mode: former == nil ? 0o644 : 0o600) { (new: CInt) throws(SystemError) in
+            try former?.apply(to: new, of: path)
+        }
+    }
+
+    /// As `renew`, for keys and tokens. It fails if the file's readers would lose access, and the change is on the disk when it returns.
+    ///
+    /// - Parameter newMode: for a missing file.
+    package static func renewSecret(_ path: String, with bytes: [UInt8], newMode: mode_t = 0o600) throws(SystemError) {
+        let path = try target(of: path)
+        if let old = try existing(path) {
+            try rewrite(path, old, with: bytes, mayChangeOwner: false)
+        } else {
+            try replace(path, with: bytes, mode: newMode)
+        }
+        syncDirectory(of: path)
+    }
+
+    /// Atomically makes `path` a hard link to `other`.
+    package static func relink(_ path: String, to other: String) throws(SystemError) {
+        let temporary = temporaryName(beside: path)
+        guard link(other, temporary) == 0 else { throw SystemError("link \(other)") }
+        // A rename between two links to one file removes neither.
+        defer { unlink(temporary) }
+        guard rename(temporary, path) == 0 else { throw SystemError("rename to \(path)") }
+        syncDirectory(of: path)
+    }
+
+    /// The file that a path leads to through symbolic links. It may not exist yet.
+    ///
+    /// - Throws: ENOTSUP for anything but a regular file.
+    package static func target(of path: String) throws(SystemError) -> String {
+        guard case .file(let target) = try FileDestination(path) else { throw SystemError("replace \(path)", code: ENOTSUP) }
+        return target
+    }
+
+    /// Nil only if the file is known to be missing.
+    private static func existing(_ path: String) throws(SystemError) -> stat? {
+        var status = stat()
+        guard lstat(path, &status) == 0 else {
+            guard errno == ENOENT else { throw SystemError("open \(path)") }
+            return nil
+        }
+        guard status.st_mode & S_IFMT == S_IFREG else { throw SystemError("replace \(path)", code: ENOTSUP) }
+        return status
+    }
+
+    /// Errors are ignored: the rename has happened, and not every directory can be opened or synced.
+    private static func syncDirectory(of path: String) {
+        let directory = open(parent(of: path) ?? "/", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard directory >= 0 else { return }
+        fsync(directory)
+        close(directory)
+    }
+
+    /// Hidden, because programs read all files of a directory, and random, because several may write the same file at a time.
+    private static func temporaryName(beside path: String) -> String {
+        "\(parent(of: path) ?? "/")/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
+    }
+
+    private static func rewrite(_ path: String, _ old: stat, with bytes: [UInt8], mayChangeOwner: Bool) throws(SystemError) {
         do throws(SystemError) {
             return try replace(path, with: bytes, mode: 0o600) { (new: CInt) throws(SystemError) in
                 guard try copyAttributes(of: path, old, to: new) else { throw SystemError("chown \(path)", code: EPERM) }
@@ -28,7 +92,7 @@ extension Files {
         do throws(SystemError) {
             try overwrite(path, with: bytes)
         } catch {
-            guard error.code == EACCES || error.code == EPERM else { throw error }
+            guard mayChangeOwner, error.code == EACCES || error.code == EPERM else { throw error }
             // Who may replace it and not write to it can do no better.
             try replace(path, with: bytes, mode: 0o600) { (new: CInt) throws(SystemError) in _ = try copyAttributes(of: path, old, to: new)
             }
@@ -60,8 +124,7 @@ extension Files {
         if lstat(path, &status) == 0, ![S_IFREG, S_IFLNK, S_IFDIR].contains(status.st_mode & S_IFMT) {
             throw SystemError("replace \(path)", code: ENOTSUP)
         }
-        // Hidden, because programs read all files of a directory, and named by chance, because several may write the same file at a time.
-        let temporary = "\(parent(of: path) ?? "/")/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
+        let temporary = temporaryName(beside: path)
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw SystemError("open \(temporary)") }
         defer { close(descriptor) }
@@ -123,16 +186,18 @@ extension Files {
             if !name.hasPrefix("user.") && !name.hasPrefix("trusted.") { keepsLists = false }
         }
         // A program that runs with its owner's rights is none of another owner.
-        let mode = status.st_mode & (keepsOwner ? 0o7777 : 0o1777)
+        let mode = (keepsGroup ? status.st_mode : FileOwnership.withoutGroup(status.st_mode)) & (keepsOwner ? 0o7777 : 0o1777)
         var present = stat()
         // Not without need: on some disks it takes the access list away.
         if fstat(new, &present) != 0 || present.st_mode & 0o7777 != mode {
             guard fchmod(new, mode) == 0 else { throw SystemError("chmod \(old)") }
         }
         let isForOwner = keepsOwner || status.st_uid == 0 || mode & S_IRUSR == 0
-        let isForGroup = keepsGroup || mode & S_IRGRP == 0
+        let isForGroup = keepsGroup || status.st_mode & S_IRGRP == 0
         return keepsLists && (mode & S_IROTH != 0 || isForOwner && isForGroup)
     }
+
+    static func hasAccessList(_ path: String) -> Bool { getxattr(path, accessList, nil, 0) > 0 }
 
     private static func attributes(of path: String) -> [String] {
         let names = attribute { listxattr(path, $0?.assumingMemoryBound(to: CChar.self), $1) } ?? []

@@ -9,6 +9,11 @@ extension QUICSecurity {
         let identity = try TLSIdentity(self)
         for place in RenewedIdentity.all.withLock({ $0 }) where place.value?.security == self { place.value?.identity = identity }
     }
+
+    /// Throws unless an endpoint could load the files after some of them get new content, which is given by path. Blocks while it reads.
+    package func check(replacing content: [String: [UInt8]]) throws(QUICError) {
+        _ = try TLSIdentity(self, reading: TLSFiles(replaced: content))
+    }
 }
 
 /// What an endpoint shows and trusts at present.

@@ -18,19 +18,19 @@ final class TLSIdentity: @unchecked Sendable {
     /// Reads the files; blocks.
     ///
     /// - Throws: `QUICError.file` for a file that is missing, unreadable or unfit; `QUICError.library`.
-    init(_ security: QUICSecurity) throws(QUICError) {
-        serverCredentials = try TLSCredentials()
-        clientCredentials = try TLSCredentials()
+    init(_ security: QUICSecurity, reading files: TLSFiles = TLSFiles()) throws(QUICError) {
+        serverCredentials = try TLSCredentials(reading: files)
+        clientCredentials = try TLSCredentials(reading: files)
         switch security {
         case .mutualTLS(let certificate, let key, let authority, let client):
             let server = QUICKeyPair(certificate: certificate, key: key)
             try serverCredentials.present(server)
             try serverCredentials.trust(authorityFile: authority)
-            try clientCredentials.present(try Self.caller(server, client))
+            try clientCredentials.present(try Self.caller(server, client, files))
             try clientCredentials.trust(authorityFile: authority)
             verifiesClients = true
             verifiesServers = true
-            resetSecret = Self.secret(from: try readFile(key))
+            resetSecret = Self.secret(from: try files.read(key))
         case .serverTLS(let certificate, let key, let authority):
             let server = QUICKeyPair(certificate: certificate, key: key)
             try serverCredentials.present(server)
@@ -39,7 +39,7 @@ final class TLSIdentity: @unchecked Sendable {
             if let authority { try clientCredentials.trust(authorityFile: authority) }
             verifiesClients = false
             verifiesServers = authority != nil
-            resetSecret = Self.secret(from: try readFile(key))
+            resetSecret = Self.secret(from: try files.read(key))
         case .plaintext:
             try serverCredentials.present(try EphemeralCertificate())
             verifiesClients = false
@@ -50,14 +50,14 @@ final class TLSIdentity: @unchecked Sendable {
     }
 
     /// What a node shows to those whom it calls: what says that it is a member's, else what it shows as a server.
-    private static func caller(_ server: QUICKeyPair, _ client: QUICKeyPair?) throws(QUICError) -> QUICKeyPair {
+    private static func caller(_ server: QUICKeyPair, _ client: QUICKeyPair?, _ files: TLSFiles) throws(QUICError) -> QUICKeyPair {
         if let client {
             // Files that cannot be used are named, also when they are not.
-            try TLSCredentials().present(client)
-            let certificate = try MemberCertificate(try readFile(client.certificate), of: client.certificate)
+            try TLSCredentials(reading: files).present(client)
+            let certificate = try MemberCertificate(try files.read(client.certificate), of: client.certificate)
             if certificate.isMembers, certificate.isForClients { return client }
         }
-        guard try MemberCertificate(try readFile(server.certificate), of: server.certificate).isForClients else {
+        guard try MemberCertificate(try files.read(server.certificate), of: server.certificate).isForClients else {
             if let client {
                 throw .file(
                     path: client.certificate,

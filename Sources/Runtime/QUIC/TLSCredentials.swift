@@ -5,8 +5,10 @@ import PatinaIO
 /// One GnuTLS credential: a certificate with its key, and the authorities that peers are held to.
 final class TLSCredentials {
     let handle: gnutls_certificate_credentials_t
+    private let files: TLSFiles
 
-    init() throws(QUICError) {
+    init(reading files: TLSFiles = TLSFiles()) throws(QUICError) {
+        self.files = files
         var made: gnutls_certificate_credentials_t?
         let result = gnutls_certificate_allocate_credentials(&made)
         guard result == 0, let made else {
@@ -19,7 +21,7 @@ final class TLSCredentials {
 
     /// Trusts every certificate in a file.
     func trust(authorityFile path: String) throws(QUICError) {
-        let count = withDatum(try readFile(path)) { datum in
+        let count = withDatum(try files.read(path)) { datum in
             withUnsafePointer(to: datum) { gnutls_certificate_set_x509_trust_mem(handle, $0, certificateFormat(of: path)) }
         }
         guard count >= 0 else { throw .file(path: path, reason: "not a certificate authority: \(tlsError(count))") }
@@ -28,8 +30,17 @@ final class TLSCredentials {
 
     /// Presents a certificate, and the chain that follows it in its file.
     func present(_ pair: QUICKeyPair) throws(QUICError) {
-        let certificates = try TLSCertificateList(try readFile(pair.certificate), of: pair.certificate)
-        let key = try TLSPrivateKey(file: pair.key)
+        let certificates = try TLSCertificateList(try files.read(pair.certificate), of: pair.certificate)
+        // GnuTLS keeps a pair that it has refused, so each key is tried on other credentials.
+        let key = KeyFile.key(in: try files.read(pair.key), isDER: KeyFile.isDER(pair.key)) { key in
+            (try? TLSCredentials().present(certificates, key: key, of: pair)) != nil
+        }
+        try present(certificates, key: key, of: pair)
+    }
+
+    private func present(_ certificates: TLSCertificateList, key: [UInt8], of pair: QUICKeyPair) throws(QUICError) {
+        let key = try TLSPrivateKey(key, of: pair.key)
+        defer { withExtendedLifetime((certificates, key)) {} }
         let result = gnutls_certificate_set_x509_key(handle, certificates.pointer, CInt(certificates.count), key.handle)
         switch result {
         case 0...: return
@@ -83,8 +94,7 @@ final class TLSCertificateList {
 private final class TLSPrivateKey {
     let handle: gnutls_x509_privkey_t
 
-    init(file path: String) throws(QUICError) {
-        let bytes = try readFile(path)
+    init(_ bytes: [UInt8], of path: String) throws(QUICError) {
         var made: gnutls_x509_privkey_t?
         let result = gnutls_x509_privkey_init(&made)
         guard result == 0, let made else { throw .library(call: "gnutls_x509_privkey_init", reason: tlsError(result)) }
@@ -98,11 +108,22 @@ private final class TLSPrivateKey {
     deinit { gnutls_x509_privkey_deinit(handle) }
 }
 
+/// Where certificates and keys are read from.
+struct TLSFiles {
+    /// Content by path, used instead of what is on the disk.
+    var replaced: [String: [UInt8]] = [:]
+
+    func read(_ path: String) throws(QUICError) -> [UInt8] {
+        if let content = replaced[path] { return content }
+        return try readFile(path)
+    }
+}
+
 /// The most that a certificate or key file may hold, in bytes.
 private let largestFile = 16 * 1_024 * 1_024
 
 /// The content of a file, or an error that names it and says what the system said.
-func readFile(_ path: String) throws(QUICError) -> [UInt8] {
+private func readFile(_ path: String) throws(QUICError) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw .file(path: path, reason: SystemError("read").reason) }
     defer { close(descriptor) }
@@ -123,7 +144,7 @@ func readFile(_ path: String) throws(QUICError) -> [UInt8] {
 }
 
 private func certificateFormat(of path: String) -> gnutls_x509_crt_fmt_t {
-    path.utf8.suffix(4).elementsEqual(".der".utf8) ? GNUTLS_X509_FMT_DER : GNUTLS_X509_FMT_PEM
+    KeyFile.isDER(path) ? GNUTLS_X509_FMT_DER : GNUTLS_X509_FMT_PEM
 }
 
 private func withDatum<Result>(_ bytes: [UInt8], _ body: (gnutls_datum_t) -> Result) -> Result {

@@ -210,7 +210,7 @@ final class ServiceJournal: Sendable {
         if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
         // Scripts stand in it: nobody else may write it, and tokens in headers are nobody else's business.
-        try Files.replace(path, with: bytes, mode: 0o600)
+        try Files.replace((try? Files.target(of: path)) ?? path, with: bytes, mode: 0o600)
         (contents.fileBytes, contents.documentBytes) = (bytes.count, bytes.count)
     }
 }

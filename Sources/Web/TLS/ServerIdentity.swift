@@ -60,10 +60,18 @@ public final class ServerIdentity: Sendable {
         return true
     }
 
-    private static func read(_ files: Files) throws(TLSFault) -> Content {
-        var content = Content(
-            certificate: try StreamCredentials.read(files.server.certificate), key: try StreamCredentials.read(files.server.key))
-        if let authority = files.authority { content.authority = try StreamCredentials.read(authority) }
+    /// Throws unless the files could be loaded after some of them get new content, which is given by path. Blocks while it reads.
+    package static func check(_ files: Files, replacing new: [String: [UInt8]]) throws(TLSFault) {
+        _ = try load(files, try read(files, replacing: new))
+    }
+
+    private static func read(_ files: Files, replacing new: [String: [UInt8]] = [:]) throws(TLSFault) -> Content {
+        func bytes(of path: String) throws(TLSFault) -> [UInt8] {
+            if let bytes = new[path] { return bytes }
+            return try StreamCredentials.read(path)
+        }
+        var content = Content(certificate: try bytes(of: files.server.certificate), key: try bytes(of: files.server.key))
+        if let authority = files.authority { content.authority = try bytes(of: authority) }
         return content
     }
 

@@ -66,6 +66,8 @@ final class StreamCredentials: @unchecked Sendable {
     ///
     /// - Parameter content: what is in the files.
     func present(_ files: TLSKeyFiles, _ content: (certificate: [UInt8], key: [UInt8])) throws(TLSFault) {
+        // GnuTLS keeps a pair that it has refused, so each key is tried on other credentials.
+        let key = KeyFile.key(in: content.key, isDER: false) { (try? StreamCredentials().present(files, (content.certificate, $0))) != nil }
         // By itself first, as otherwise nobody could tell which of the files is broken.
         var list: UnsafeMutablePointer<gnutls_x509_crt_t?>?
         var count: UInt32 = 0
@@ -74,7 +76,7 @@ final class StreamCredentials: @unchecked Sendable {
         for index in 0..<Int(count) { gnutls_x509_crt_deinit(list?[index]) }
         free(list)
         let result = withDatum(content.certificate) { certificate in
-            withDatum(content.key) { gnutls_certificate_set_x509_key_mem2(handle, certificate, $0, GNUTLS_X509_FMT_PEM, nil, 0) }
+            withDatum(key) { gnutls_certificate_set_x509_key_mem2(handle, certificate, $0, GNUTLS_X509_FMT_PEM, nil, 0) }
         }
         switch result {
         case 0...: return

@@ -66,10 +66,16 @@ demo: release ## Run one scenario simulated, then three live agents, and print b
 packages: release deps-packages ## Write Debian packages, an archive, an image and the client libraries to dist (ONLY="debian image")
 	@$(PACKAGE) $(ONLY)
 
-test-packages: packages ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
+test-packages: packages test-packaged-sqlite ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
 	@scripts/install-dependencies.sh --for packages mmdebstrap iproute2 lintian
 	@$(PACKAGE) --out .build-packages/again >/dev/null
 	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
+
+.PHONY: test-packaged-sqlite
+# LD_LIBRARY_PATH would also reach the sqlite3 program that the tests start, which refuses a library of another version.
+test-packaged-sqlite: deps deps-packages ## Run the store's tests with the SQLite of the archive and the image
+	PATINA_SUITE=Store $(SWIFT) build $(DEBUGGING) --product patinaPackageTests
+	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(TESTS)
 
 test: deps ## Run everything that must hold: lint, unit tests, end-to-end tests
 	@mkdir -p .build && rm -f .build/phases.txt

@@ -31,7 +31,7 @@ build) ;;
 packages)
     packages+=(
         dpkg-dev xz-utils                                       # what packages depend on; Debian's sources
-        gcc autoconf automake libtool                           # GnuTLS from its source
+        gcc autoconf automake libtool                           # GnuTLS and SQLite from their sources
         umoci ca-certificates                                   # the image
         git python3 python3-venv                                # the time of the last commit; the scripts
     )

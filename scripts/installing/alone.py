@@ -71,6 +71,8 @@ def archive(dist: pathlib.Path, work: pathlib.Path) -> None:
             clients[-1].execute(f"INSERT INTO notes VALUES ({number}, '{name}')")
         wait_until(lambda: all(client.scalar("SELECT count(*) FROM notes") == 3 for client in clients), 60, "each has the rows of all")
         check_equal(run(inside("third", "query", "-c", "config.toml", "SELECT text FROM notes WHERE id = 0")).stdout, "first\n", "the row")
+        pinned = f'"sqlite3", "{clients[0].scalar("SELECT sqlite_version()")}-'
+        check(pinned in (pathlib.Path(__file__).parents[1] / "packages/sqlite.py").read_text(), "the archive lacks the pinned SQLite")
 
 
 def image(dist: pathlib.Path, work: pathlib.Path) -> None:

@@ -35,9 +35,12 @@ def link_shared(build: pathlib.Path, executable: pathlib.Path, inside: tuple[str
     _link(build, executable, ["-pie", "-Wl,--as-needed"], libraries)
 
 
-def link_static(build: pathlib.Path, executable: pathlib.Path, gnutls: pathlib.Path) -> None:
-    """With everything inside, the C library too: so it does not matter which one a host has, or how old it is."""
-    libraries = [gnutls if name == "gnutls" else f"-l{name}" for name in [*_libraries(build), *BELOW_GNUTLS]]
+def link_static(build: pathlib.Path, executable: pathlib.Path, built: dict[str, pathlib.Path]) -> None:
+    """With everything inside, the C library too: so it does not matter which one a host has, or how old it is.
+
+    `built` has the archives that take the place of this machine's, by the name of the library.
+    """
+    libraries = [built.get(name, f"-l{name}") for name in [*_libraries(build), *BELOW_GNUTLS]]
     glue = ROOT / "packaging/static/alone.c"
     wrapped = [f"-Wl,--wrap={name}" for name in re.findall(r"__wrap_(\w+)\(", glue.read_text())]
     _link(build, executable, ["-static-pie", "-fPIE", "-O2", glue, *wrapped], libraries)

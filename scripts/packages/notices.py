@@ -2,11 +2,12 @@
 
 import pathlib
 
+import sqlite
 from system import ROOT, Source, download_sources, output, source_of
 
 # The Debian packages whose archives are linked into the executable that runs alone.
 LESSER_GPL = ("libc6-dev", "libgnutls28-dev", "nettle-dev", "libgmp-dev", "libtasn1-6-dev")
-PERMISSIVE = ("libngtcp2-dev", "libnghttp2-dev", "libzstd-dev", "libsqlite3-dev", "libstdc++6")
+PERMISSIVE = ("libngtcp2-dev", "libnghttp2-dev", "libzstd-dev", "libstdc++6")
 LICENCES = ("Apache-2.0", "LGPL-2.1", "LGPL-3", "GPL-2", "GPL-3")
 
 PREFACE = """\
@@ -30,10 +31,11 @@ def terms_of(package: str) -> str:
     return _part(source_of(package).name, pathlib.Path("/usr/share/doc", package, "copyright"))
 
 
-def of_static_executable(gnutls: Source) -> str:
+def of_static_executable(gnutls: Source, pinned: sqlite.Library) -> str:
     sources = "\n".join(f"    {source.name} {source.version}" for source in lesser_gpl_sources(gnutls))
     texts = [_part(name, pathlib.Path("/usr/share/common-licenses", name)) for name in LICENCES]
-    return "".join([PREFACE.format(sources=sources), *map(terms_of, LESSER_GPL + PERMISSIVE), *texts])
+    of_sqlite = _part(" ".join(pinned.source), pinned.copyright)
+    return "".join([PREFACE.format(sources=sources), *map(terms_of, LESSER_GPL + PERMISSIVE), of_sqlite, *texts])
 
 
 def collect_sources(gnutls: Source, folder: pathlib.Path, cache: pathlib.Path) -> None:

@@ -25,6 +25,7 @@ import image
 import linking
 import monitoring
 import notices
+import sqlite
 from system import ROOT, PackagingError, architecture, debian_release, output
 
 USUAL_PARTS = ["debian", "archive", "image", "clients"]
@@ -49,7 +50,7 @@ class Maker:
         archive = self.destination / f"{name}.tar.gz"
         archive.write_bytes(files.compressed(files.tar({"corrosion": files.File(self._static.read_bytes(), 0o755)}, self.time), level=6))
         (self.destination / f"{archive.name}.sha256").write_text(checksum_line(archive))
-        (self.destination / f"{name}.licenses.txt").write_text(notices.of_static_executable(self._gnutls.source))
+        (self.destination / f"{name}.licenses.txt").write_text(self._notices)
         # Beside it, because installers unpack the other one into folders of programs.
         rules = files.tar(files.with_folders(monitoring.tree("monitoring")), self.time)
         (self.destination / "patina-monitoring.tar.gz").write_bytes(files.compressed(rules))
@@ -57,7 +58,7 @@ class Maker:
     def image(self) -> None:
         self._forget("patina-*.oci.tar")
         file = self.destination / f"patina-{self._version}-{architecture()}.oci.tar"
-        image.make(self._static, notices.of_static_executable(self._gnutls.source), self._version, self.time, self._folder("image"), file)
+        image.make(self._static, self._notices, self._version, self.time, self._folder("image"), file)
 
     def clients(self) -> None:
         self._forget("patina_client-*.whl", "patina-client-*.tgz")
@@ -77,8 +78,16 @@ class Maker:
         return gnutls.static_gnutls(self.cache)
 
     @functools.cached_property
+    def _sqlite(self) -> sqlite.Library:
+        return sqlite.pinned_sqlite(self.cache)
+
+    @functools.cached_property
+    def _notices(self) -> str:
+        return notices.of_static_executable(self._gnutls.source, self._sqlite)
+
+    @functools.cached_property
     def _static(self) -> pathlib.Path:
-        linking.link_static(self.build, self.work / "patina", self._gnutls.archive)
+        linking.link_static(self.build, self.work / "patina", {"gnutls": self._gnutls.archive, "sqlite3": self._sqlite.archive})
         return self.work / "patina"
 
     def _folder(self, name: str) -> pathlib.Path:
@@ -110,7 +119,7 @@ def main() -> int:
     parser.add_argument("parts", nargs="*", metavar="PART", default=USUAL_PARTS)
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / ".build/release", help="the folder of the executable and its objects")
     parser.add_argument("--out", type=pathlib.Path, default=ROOT / "dist", help="where the packages go")
-    parser.add_argument("--cache", type=pathlib.Path, default=ROOT / ".build-packages", help="where GnuTLS is kept once it is built")
+    parser.add_argument("--cache", type=pathlib.Path, default=ROOT / ".build-packages", help="where GnuTLS and SQLite are kept")
     arguments = parser.parse_args()
     for part in arguments.parts:
         if part not in [*USUAL_PARTS, "sources"]:

@@ -60,13 +60,18 @@ def archives() -> list[tuple[str, str]]:
     return found
 
 
-def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Path) -> None:
-    """Fetches source packages, `NAME` or `NAME=VERSION`. apt checks their signatures, and keeps its lists in `lists`, not the machine's."""
+def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Path, suite: str | None = None) -> None:
+    """Fetches source packages, `NAME` or `NAME=VERSION`. apt checks their signatures, and keeps its lists in `lists`, not the machine's.
+
+    They come from this machine's release, or from another `suite` of the same archive.
+    """
     (lists / "partial").mkdir(parents=True, exist_ok=True)
     folder.mkdir(parents=True, exist_ok=True)
     sources = lists.with_suffix(".list")
     keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
-    sources.write_text("".join(f"deb-src [signed-by={keyring}] {address} {suite} main\n" for address, suite in archives()))
+    # Security updates have an archive of their own, which lacks other suites. Its suite has a hyphen.
+    places = archives() if suite is None else [(address, suite) for address, own in archives() if "-" not in own][:1]
+    sources.write_text("".join(f"deb-src [signed-by={keyring}] {address} {name} main\n" for address, name in places))
     options = [f"-oDir::Etc::SourceList={sources}", "-oDir::Etc::SourceParts=-", f"-oDir::State::Lists={lists}", f"-oDir::Cache={lists}"]
     output("apt-get", *options, "--error-on=any", "update")
     output("apt-get", *options, "source", "--download-only", "--only-source", *wanted, cwd=folder)

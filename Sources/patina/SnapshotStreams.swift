@@ -38,6 +38,9 @@ final class SnapshotFile: Sendable {
                 state.head += rest.prefix(missing)
                 rest = rest.dropFirst(missing)
                 guard state.head.count == SnapshotHeader.encodedBytes else { return }
+                guard !state.head.starts(with: "SQLite format 3".utf8) else {
+                    throw Failure("this is a database file, not a stream of `patina backup -`: save it uncompressed and give its path")
+                }
                 guard let header = SnapshotHeader(state.head) else { throw BackupError.damaged(reason: "it does not begin as one") }
                 state.sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path)
             }
@@ -65,18 +68,21 @@ extension SnapshotFile {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        return (try? piece(of: descriptor))?.starts(with: StreamDecompressor.magic) ?? false
+        return (try? piece(of: descriptor)).map(StreamDecompressor.recognizes) ?? false
     }
 
     /// Takes a whole stream, compressed or not, from a file or a pipe.
     func takeAll(from descriptor: Int32) throws {
         var piece = try Self.piece(of: descriptor)
-        let decompressor = piece.starts(with: StreamDecompressor.magic) ? StreamDecompressor() : nil
+        let decompressor = StreamDecompressor.recognizes(piece) ? StreamDecompressor() : nil
         while !piece.isEmpty {
             do {
                 if let decompressor { try decompressor.decompress(piece, take) } else { try take(piece) }
             } catch let error as MalformedInput {
                 throw BackupError.damaged(reason: error.reason)
+            } catch let limit as StreamDecompressor.OverLimit {
+                throw Failure(
+                    "the backup cannot be decompressed here: \(limit). Pipe it through `zstd -d --long=31` into `patina restore -`")
             }
             piece = try Self.piece(of: descriptor)
         }

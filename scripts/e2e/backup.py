@@ -205,10 +205,11 @@ def test_streams(workspace):
     changed = whole[:-5_000] + bytes([whole[-5_000] ^ 1]) + whole[-4_999:]
     for what, wrong in {
         "nothing": b"", "a part of the header": whole[:30], "half": whole[: len(whole) // 2], "all but a byte": whole[:-1],
-        "a byte too many": whole + b"x", "a changed bit": changed, "a bare database": whole[48:],
+        "a byte too many": whole + b"x", "a changed bit": changed,
     }.items():
         refused = piped(agent, "restore", "-", feed=wrong, expect=1).stderr.decode()
         check("the snapshot is damaged" in refused, f"refusal of {what}: {refused}")
+    check("give its path" in piped(agent, "restore", "-", feed=whole[48:], expect=1).stderr.decode(), "refusal of a bare database")
     check_equal(sorted(path.name for path in agent.directory.glob("*.received*")), [], "files that refused streams left")
     with contextlib.closing(agent.open()) as connection:
         check_equal(connection.execute("SELECT count(*) FROM rows").fetchone(), (310,), "rows after the refusals")

@@ -37,13 +37,24 @@ package final class StreamCompressor {
     }
 }
 
-/// Reads one frame of zstd whose window is at most 8 MiB, as that of every level up to 19 is. For one thread at a time.
+/// Reads a sequence of zstd frames and ignores skippable ones (RFC 8878, section 3.1). For one thread at a time.
 package final class StreamDecompressor {
-    /// What such a stream begins with.
+    /// The input is valid, but needs a larger window or a dictionary.
+    package struct OverLimit: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    /// What a frame with data begins with.
     package static let magic: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
+    /// 8 MiB, which is enough for every level up to 19.
     private static let windowBits: Int32 = 23
 
-    /// The frame has come to its end.
+    /// True when the bytes begin with a frame, skippable or not.
+    package static func recognizes(_ bytes: [UInt8]) -> Bool {
+        bytes.starts(with: magic) || (bytes.dropFirst().starts(with: [0x2A, 0x4D, 0x18]) && bytes[0] & 0xF0 == 0x50)
+    }
+
+    /// The input so far ends with a complete frame.
     package private(set) var isWhole = false
     private let context: OpaquePointer
 
@@ -57,24 +68,33 @@ package final class StreamDecompressor {
 
     /// Takes the next bytes, and calls `take` with what they stand for, at most 128 KiB at a time.
     ///
-    /// - Throws: `MalformedInput` when they are damaged, ask for a larger window, or go on behind the frame; and what `take` throws.
+    /// - Throws: `MalformedInput` when they are damaged, `OverLimit` when they need a larger window, and what `take` throws.
     package func decompress(_ bytes: [UInt8], _ take: ([UInt8]) throws -> Void) throws {
         try bytes.withUnsafeBytes { source in
             var input = ZSTD_inBuffer(src: source.baseAddress, size: source.count, pos: 0)
             var mayHaveMore = false
             while input.pos < input.size || mayHaveMore {
-                guard !isWhole else { throw MalformedInput("more comes behind its end") }
                 var left = 0
                 let piece = [UInt8](unsafeUninitializedCapacity: ZSTD_DStreamOutSize()) { buffer, filled in
                     var output = ZSTD_outBuffer(dst: buffer.baseAddress, size: ZSTD_DStreamOutSize(), pos: 0)
                     left = ZSTD_decompressStream(context, &output, &input)
                     filled = output.pos
                 }
-                guard ZSTD_isError(left) == 0 else { throw MalformedInput("zstd: \(String(cString: ZSTD_getErrorName(left)))") }
+                guard ZSTD_isError(left) == 0 else { throw Self.error(left) }
                 isWhole = left == 0
                 mayHaveMore = !isWhole && piece.count == ZSTD_DStreamOutSize()
                 if !piece.isEmpty { try take(piece) }
             }
+        }
+    }
+
+    private static func error(_ result: Int) -> any Error {
+        switch ZSTD_getErrorCode(result) {
+        case ZSTD_error_frameParameter_windowTooLarge:
+            OverLimit(description: "its zstd window is over the limit of \(1 << (windowBits - 20)) MiB")
+        case ZSTD_error_memory_allocation: OverLimit(description: "there is not enough memory for its zstd window")
+        case ZSTD_error_dictionary_wrong: OverLimit(description: "it needs a zstd dictionary, which is not supported")
+        default: MalformedInput("zstd: \(String(cString: ZSTD_getErrorName(result)))")
         }
     }
 }

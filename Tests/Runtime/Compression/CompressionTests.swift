@@ -216,9 +216,13 @@ import Testing
         }
         #expect(try read(stream) == (content, true))
         #expect(try !read(stream.dropLast()).isWhole)
-        #expect(throws: MalformedInput.self) { try read(stream + [0]) }
+        #expect(throws: MalformedInput.self) { try read(stream + [UInt8](repeating: 0, count: 8)) }
+        let skippable: [UInt8] = [0x5F, 0x2A, 0x4D, 0x18, 2, 0, 0, 0, 7, 7]
+        #expect(StreamDecompressor.recognizes(skippable) && !StreamDecompressor.recognizes([0x60] + skippable.dropFirst()))
+        #expect(try read(skippable + stream + skippable + stream + skippable) == (content + content, true))
+        #expect(try !read(stream + skippable.dropLast()).isWhole)
         #expect(throws: MalformedInput.self) { try read(stream.dropLast(9) + [~stream[stream.count - 9]] + stream.suffix(8)) }
         // The same frame, which says that its window has 16 MiB.
-        #expect(throws: MalformedInput.self) { try read(stream[..<5] + [14 << 3] + stream[6...]) }
+        #expect(throws: StreamDecompressor.OverLimit.self) { try read(stream[..<5] + [14 << 3] + stream[6...]) }
     }
 }

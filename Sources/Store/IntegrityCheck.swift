@@ -10,6 +10,9 @@ struct IntegrityCheck {
     /// Complaints about values that were looked into, by their text, which names the column and not the row.
     private var judged: [String: Bool] = [:]
 
+    /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
+    private(set) var expressionError: StoreError?
+
     init(_ connection: Connection) { self.connection = connection }
 
     /// A sentence for each thing that is wrong, ten at most.
@@ -23,7 +26,12 @@ struct IntegrityCheck {
         var (found, count): ([String], Int) = ([], 0)
         let check = try connection.prepareForMerge("PRAGMA integrity_check(\(limit))")
         defer { check.reset() }
-        while found.count < Self.limit, try check.step() {
+        while found.count < Self.limit {
+            do throws(StoreError) { guard try check.step() else { break } } catch {
+                guard error.isRefusedValue else { throw error }
+                expressionError = error
+                break
+            }
             let message = check.text(0)
             if message == "ok" { continue }
             count += 1

@@ -143,6 +143,7 @@ extension Store {
             let reserved = plan.floor + VersionReservation.block
             try reservation?.write(VersionReservation(actor: facts.actor, generation: plan.generation, versions: reserved))
             try Bookkeeping.writeMeta(connection, "generation", Int64(plan.generation))
+            if !options.simulated { try DerivedStamp.advance(connection, facts.actor, from: facts.generation, to: plan.generation) }
             try ChangeHistory.go(on: connection, from: generation, to: plan.generation)
             if facts.isRestored { try Bookkeeping.writeMeta(connection, Bookkeeping.restoredKey, 0) }
             let homes = try noteHome(connection, options, floor: plan.floor)

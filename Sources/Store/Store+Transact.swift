@@ -15,7 +15,9 @@ extension Store {
         _ statements: [Statement], key: RequestKey? = nil, willRun: () -> Void = {}
     ) throws(StoreError) -> TransactionOutcome {
         try checkUsable()
-        let outcome = try write { () throws(StoreError) in try capture(statements, key: key, willRun: willRun) }
+        let outcome = try retryingAfterIndexRepair { () throws(StoreError) in
+            try write { () throws(StoreError) in try capture(statements, key: key, willRun: willRun) }
+        }
         committed(outcome)
         return outcome
     }

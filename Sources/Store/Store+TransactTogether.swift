@@ -49,6 +49,7 @@ extension Store {
         while group.canGrow, let transaction = next() { group.run(transaction) }
         group.commit()
         group.runSparingly()
+        group.retryAfterIndexRepair()
         return group.results
     }
 }
@@ -77,6 +78,8 @@ private struct TransactionGroup {
         } catch {
             results[index] = .failure(error)
             store.note(error)
+            // It runs again after the others are committed, and versions must be in the order of the results.
+            if error.isCorruptIndex { canGrow = false }
             recover()
         }
     }
@@ -159,6 +162,16 @@ private struct TransactionGroup {
         } catch {
             results[0] = .failure(error)
         }
+    }
+
+    /// Rebuilds the indexes if a transaction has found one corrupt, and runs that transaction once more.
+    mutating func retryAfterIndexRepair() {
+        guard !canGrow else { return }
+        let failed = results.indices.filter { if case .failure(let error) = results[$0] { error.isCorruptIndex } else { false } }
+        guard !failed.isEmpty else { return }
+        store.repairIndexes()
+        for index in failed { run(index) }
+        commit()
     }
 
     mutating func commit() {

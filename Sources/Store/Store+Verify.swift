@@ -10,6 +10,11 @@ extension Store {
     /// what is held beside the tables is of columns and versions that there are, and counted. A CHECK that merged rows do not fulfil is no
     /// violation.
     public func verify() throws(StoreError) -> [String] {
+        let verifier = try verified()
+        return verifier.violations + verifier.failingExpressions
+    }
+
+    func verified() throws(StoreError) -> Verifier {
         try checkUsable()
         try writePostponedRanges()
         var verifier = Verifier(
@@ -17,7 +22,7 @@ extension Store {
                 connection: connection, catalog: catalog, sites: sites, overlay: overlay, ledger: ledger, waiting: waiting),
             progress: { _, _ in })
         try verifier.run()
-        return verifier.violations
+        return verifier
     }
 
     /// Rows that were written since the store was opened, of its own tables too.
@@ -55,6 +60,8 @@ struct CheckedDatabase {
 struct Verifier {
     let store: CheckedDatabase
     private(set) var violations: [String] = []
+    /// Indexes and generated columns that raise an error for some row. The storage is intact.
+    private(set) var failingExpressions: [String] = []
     /// Versions with a row, by row id: their last sequence numbers.
     private var versions: [Int64: UInt64] = [:]
     /// Every row that some version lists, as a hash of both: eight bytes each, so that large files can be checked. A row that is missing
@@ -73,6 +80,10 @@ struct Verifier {
         progress("pages", 0)
         var check = IntegrityCheck(store.connection)
         violations += try check.run().map { "sqlite: \($0)" }
+        if let error = check.expressionError {
+            failingExpressions = try DerivedData.failures(of: try DerivedData(store.connection).indexes, store.connection)
+            if failingExpressions.isEmpty { failingExpressions = ["a generated column cannot be computed for some row: \(error)"] }
+        }
         try checkVersions()
         for table in store.catalog.tables {
             try checkRows(table)

@@ -81,6 +81,7 @@ public final class Store {
     private(set) var isClosed = false
     var lacked = LackedNames()
     var copies = StoreCopies()
+    var derived = DerivedState()
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
     var visibleSchemas = VisibleSchemas(for: .transaction)
@@ -184,6 +185,7 @@ public final class Store {
             try history.reload(connection)
             renumberedTables = try adoptNewRowNumbers()
             try restoreGuards()
+            try openDerivedData()
             try openPauses()
             try openWriteLog()
             problems += try triggersOfOthers()
@@ -258,7 +260,9 @@ public final class Store {
             try checkUsable()
             switch operation {
             case .apply(let chunks, let empties):
-                return try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
+                return try retryingAfterIndexRepair { () throws(StoreError) in
+                    try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
+                }
             case .read(let request):
                 if let task = request.copy { return .copied(try carryOut(task)) }
                 if case .repair(let table, let present, let row)? = request.audit {
@@ -334,6 +338,7 @@ public final class Store {
                 if changesMemory { try reloadMemory() }
                 isMemoryStale = false
             }
+            if error.isCorruptIndex { repairIndexes() }
             throw error
         }
     }
@@ -395,6 +400,7 @@ public final class Store {
         try reloadMemory()
         // Versions of the snapshot's actor whose clocks it had not folded.
         try foldClocksOfFormerIdentity()
+        try openDerivedData()
         try openWriteLog()
     }
 

@@ -35,7 +35,7 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     public var isFatal: Bool {
         switch self {
         case .corrupt: true
-        case .sqlite(let code, _, _): [10, 11, 14, 26].contains(code & 0xFF)
+        case .sqlite(let code, _, _): [10, 11, 14, 26].contains(code & 0xFF) && !isCorruptIndex
         case .schema, .refusedSchema, .notReadOnly, .statementRefused, .parameter, .tooLarge, .interrupted, .busy, .closed: false
         }
     }

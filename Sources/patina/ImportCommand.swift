@@ -93,6 +93,7 @@ struct ImportCorrosion: ParsableCommand {
             ("keeps_versions", .boolean(survey.keepsVersions)), ("heads", .object(heads)),
             ("missing_versions", .unsigned(survey.missingVersions)), ("partial_versions", number(survey.partialVersions)),
             ("members", number(survey.members)), ("tables", .array(tables)),
+            ("failing_indexes", .array(survey.failingIndexes.map { .string($0) })),
         ]
     }
 }

@@ -151,7 +151,10 @@ public final class NodeRuntime: AgentBackend {
             let checkpoints = opened.startCheckpoints(configuration, relief, logger: logger, fatal: fatal, driver: driver)
             logger.info(
                 "node is running",
-                metadata: ["actor": "\(opened.actor)", "address": "\(address)", "generation": "\(opened.generation)"])
+                metadata: [
+                    "actor": "\(opened.actor)", "address": "\(address)", "generation": "\(opened.generation)",
+                    "sqlite": SQLiteLibrary.version,
+                ])
             return NodeRuntime(
                 configuration: configuration, opened: opened, readers: readers, subscriptions: subscriptions, watchdog: watchdog,
                 fatal: fatal, driver: driver,

@@ -28,6 +28,8 @@ final class WriterThread: Sendable {
         /// Values and rows that no table takes as they are.
         var heldValues = 0
         var pauseProblems: [String] = []
+        /// `Store.derivedDataProblems`
+        var derivedDataProblems: [String] = []
         /// Set while the thread waits for the next request of a client, in the place of the event loop.
         var loan: Loan?
         /// The job that it has read from that client.
@@ -147,11 +149,13 @@ final class WriterThread: Sendable {
         var pausedUntil: Instant?
         var nextLook = Instant.zero
         var waiting = WaitingWatch()
+        var derived = DerivedDataWatch()
         while true {
             // No client waits for these looks, whatever it asks.
             let isLookDue = Instant.now >= nextLook
             if isLookDue || store.isPausing { attendant.giveBack() }
             waiting.look(at: store, for: self)
+            derived.look(at: store, for: self)
             if store.failure == nil, store.needsUpkeep { plan.needsUpkeep() }
             if isLookDue { nextLook = look(store) }
             switch nextTurn(plan, notBefore: pausedUntil, nextLook, attendant) {

@@ -55,6 +55,7 @@ struct CopyIdentity {
             try MembersTable.empty(connection)
             // A database that an earlier build left has them in the other table.
             if try DatabaseFormat.read(connection) >= 6 { try connection.execute("DELETE FROM __patina_contacts") }
+            try DerivedStamp.remove(connection)
             try ChangeHistory.end(connection)
             try RequestLog.empty(connection)
             try WriteLog.empty(connection)

@@ -316,6 +316,8 @@ package final class Connection {
             return wantOfIndex(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
         // A module says so of what it was given.
         case SQLITE_CORRUPT where code == Self.corruptContent: return .sqlite(code: SQLITE_ERROR, message: message, sql: sql)
+        case SQLITE_CORRUPT where code == StoreError.corruptIndexCode:
+            return .sqlite(code: code, message: "\(name): an index does not match its table", sql: sql)
         case SQLITE_CORRUPT, SQLITE_NOTADB: return .corrupt(message: "\(name): \(message)")
         case SQLITE_ERROR where message.hasPrefix("LIKE or GLOB"):
             return .sqlite(code: code, message: interrupter.patternBound.map { "\(message): \($0)" } ?? message, sql: sql)

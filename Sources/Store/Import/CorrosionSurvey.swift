@@ -36,6 +36,8 @@ package struct CorrosionSurvey: Sendable {
     /// Tables that cannot be replicated and that no schema file declares: their rows stay, for this host alone.
     package let leftTables: [String]
     package let clusterID: UInt16?
+    /// A sentence for each index that this SQLite cannot compute for some row. The import suspends these indexes.
+    package private(set) var failingIndexes: [String] = []
 
     /// Free bytes that the work needs beside the database: for a copy to work in and its log, then for the copy that is kept.
     package var bytesNeeded: Int64 { Self.bytesNeeded(for: bytes) }
@@ -44,6 +46,8 @@ package struct CorrosionSurvey: Sendable {
 
     /// - Throws: `StoreError.corrupt` with why the database is not taken over; the errors of a schema that does not fit its tables.
     init(_ connection: Connection, path: String, _ settings: TakeOverSettings, _ pace: TakeOverPace) throws(StoreError) {
+        // The indexes are evaluated with the functions that the agent has.
+        connection.addNewerFunctions()
         try connection.execute("BEGIN")
         defer { connection.rollBack() }
         let found = try CorrosionLayout(connection, name: path)
@@ -64,6 +68,7 @@ package struct CorrosionSurvey: Sendable {
             guard let present = found.tables.first(where: { folded($0.shape.name) == folded(declared.shape.name) }) else { continue }
             _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
         }
+        failingIndexes = try DerivedData.failures(of: try DerivedData(connection).indexes, connection)
         var complete = books.complete
         for table in found.tables {
             pace.begin("checking table \(table.shape.name)")
@@ -93,6 +98,7 @@ package struct CorrosionSurvey: Sendable {
             if table.clocksWithoutRow > 0 { line += "; clocks without a row, which are left out: \(table.clocksWithoutRow)" }
             lines.append(line)
         }
+        lines += failingIndexes.map { "\($0); the index is suspended until that row is corrected or deleted" }
         for name in leftTables { lines.append("table \(name) cannot be replicated and is not declared: its rows stay, at this host alone") }
         lines.append(
             actor.map { "the node stays the actor \($0)" } ?? "it is a backup without an actor of its own: the node takes a new one")

@@ -18,7 +18,7 @@ struct SchemaScript {
     }
 
     /// In the order of declaration.
-    private(set) var tables: [Declaration] = []
+    var tables: [Declaration] = []
     /// Tables that `DROP TABLE IF EXISTS` names and that no file declares.
     private(set) var droppedTables: [(name: String, file: String, line: Int)] = []
     /// Where each index was declared, by name.

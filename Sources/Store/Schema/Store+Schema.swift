@@ -13,7 +13,7 @@ extension Store {
     ///   changes columns: what they held is lost on this node.
     public func applySchema(_ files: [SchemaFile], allowDestructive: Bool = false) throws(StoreError) -> SchemaReport {
         try checkUsable()
-        let script = try SchemaScript(files)
+        let script = try omittingSuspendedIndexes(from: try SchemaScript(files))
         let notes = try recoverLostTables(script)
         let plan = try plan(script, allowDestructive: allowDestructive)
         var report = try plan.isEmpty ? SchemaReport() : applySparingly(plan, script)

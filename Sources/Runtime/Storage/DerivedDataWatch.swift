@@ -1,0 +1,25 @@
+import PatinaIO
+import PatinaLogging
+import PatinaStore
+
+/// On the writer's thread: passes rebuilds of indexes to the log, and indexes that cannot be rebuilt to the status.
+struct DerivedDataWatch {
+    private var hasProblems = false
+
+    mutating func look(at store: Store, for writer: WriterThread) {
+        // A new problem always comes with an event.
+        guard hasProblems || store.hasDerivedDataEvents else { return }
+        let problems = store.derivedDataProblems
+        hasProblems = !problems.isEmpty
+        let logger = writer.state.withLock { state in
+            state.derivedDataProblems = problems
+            return state.maintenance?.logger
+        }
+        guard let logger else { return }
+        for event in store.takeDerivedDataEvents() { logger.notice("\(event)") }
+    }
+}
+
+extension WriterThread {
+    var derivedDataProblems: [String] { state.withLock { $0.derivedDataProblems } }
+}

@@ -1,0 +1,233 @@
+import CSQLite
+import PatinaProtocol
+
+/// What the store has found out about its derived data since it was opened.
+struct DerivedState {
+    /// Rebuilds of all indexes per `repairPeriod`. Each reads the whole database, and a rebuild that did not help will not help again.
+    static let repairLimit = 3
+    static let repairPeriod: Int64 = 60_000_000_000
+    /// Log messages that wait to be taken.
+    static let eventLimit = 100
+
+    var suspended: [StoredIndex] = []
+    /// Tables whose stored generated columns could not all be recomputed.
+    var staleTables: [String] = []
+    var events: [String] = []
+    var isRebuilding = false
+    /// The start of the current period in nanoseconds of the wall clock, and the repairs in it.
+    var repairs: (since: Int64, count: Int) = (0, 0)
+
+    mutating func record(_ event: String) {
+        if events.count < Self.eventLimit, !events.contains(event) { events.append(event) }
+    }
+}
+
+/// Keeps derived data (`DerivedData`) consistent with the code that runs. `docs/derived-data.md` describes the behaviour.
+extension Store {
+    /// For the status. These sentences have no keys or values, because clients without rights to the table can read them.
+    package var derivedDataProblems: [String] {
+        let fix = "The agent's log names the cause: fix it, then run `patina reload`"
+        return derived.suspended.map {
+            "the index \($0.name) of table \($0.table) cannot be rebuilt and is suspended, so queries may be slower. \(fix)"
+        } + derived.staleTables.map { "the stored generated columns of table \($0) cannot be recomputed for all rows. \(fix)" }
+    }
+
+    /// Messages for the log about rebuilds and their failures.
+    package var hasDerivedDataEvents: Bool { !derived.events.isEmpty }
+
+    package func takeDerivedDataEvents() -> [String] {
+        defer { derived.events = [] }
+        return derived.events
+    }
+
+    /// Rebuilds the derived data unless the stamp says that this code computed it. A simulation runs with one SQLite and has no stamp.
+    func openDerivedData() throws(StoreError) {
+        guard !options.simulated else { return }
+        if try !DerivedStamp.isCurrent(connection, actor, generation: generation) {
+            let data = try DerivedData(connection)
+            try rebuild(data.indexes, suspendsWithoutRoom: true)
+            derived.staleTables = data.tables
+            if data.tables.isEmpty { try stamp() }
+            if !data.isEmpty {
+                derived.record(
+                    "another SQLite or Patina version may have written this database: rebuilt its derived data with SQLite "
+                        + "\(SQLiteLibrary.version) (indexes: \(data.indexes.count), tables with stored columns: \(data.tables.count))")
+            }
+        }
+        try retryDerivedData()
+    }
+
+    /// Retries suspended indexes, and takes those that still fail out of the schema so that the rest of it can be applied.
+    func omittingSuspendedIndexes(from script: SchemaScript) throws(StoreError) -> SchemaScript {
+        guard !derived.suspended.isEmpty || !derived.staleTables.isEmpty else { return script }
+        try retryDerivedData()
+        var script = script
+        for index in derived.suspended {
+            guard let place = script.tables.firstIndex(where: { folded($0.shape.name) == folded(index.table) }) else { continue }
+            let shape = script.tables[place].shape
+            let old = IndexShape(name: index.name, isUnique: false, origin: .created, collations: [], sql: index.definition)
+            if let same = shape.indexes.firstIndex(where: { $0.isSame(as: old, of: shape) }) {
+                script.tables[place].shape.indexes.remove(at: same)
+            } else if index.name.hasPrefix(StoredIndex.constraintPrefix), shape.indexes.contains(where: { $0.origin == .unique }) {
+                // The declaration would bring the constraint back, so the table stays as it is.
+                script.tables.remove(at: place)
+                derived.record("the declaration of table \(index.table) is not applied while its index \(index.name) is suspended")
+            } else {
+                try changeDerivedData { () throws(StoreError) in try SuspendedIndexes(connection: connection).forget(index) }
+            }
+        }
+        derived.suspended = try SuspendedIndexes(connection: connection).all()
+        return script
+    }
+
+    // MARK: Corrupt indexes
+
+    /// Runs `body` a second time if it fails on a corrupt index, which `write` has repaired by then.
+    @inline(__always)
+    func retryingAfterIndexRepair<Result>(_ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+        do throws(StoreError) { return try body() } catch {
+            guard error.isCorruptIndex, failure == nil else { throw error }
+            return try body()
+        }
+    }
+
+    /// Rebuilds all indexes, because SQLite does not say which one is corrupt. To be called outside of a transaction.
+    func repairIndexes() {
+        guard !derived.isRebuilding, failure == nil else { return }
+        // An overwritten file looks the same, and must not be written to.
+        if files.isWatching { lookAfterFile(hasFailed: true) }
+        guard failure == nil else { return }
+        let now = options.wallClock()
+        if !(0..<DerivedState.repairPeriod).contains(now &- derived.repairs.since) { derived.repairs = (now, 0) }
+        guard derived.repairs.count < DerivedState.repairLimit else {
+            return derived.record("an index is still corrupt after \(DerivedState.repairLimit) rebuilds in a minute: run `patina db check`")
+        }
+        derived.repairs.count += 1
+        do throws(StoreError) {
+            try rebuild(try StoredIndex.all(connection), suspendsWithoutRoom: false)
+            derived.record("an index did not match its table: rebuilt all indexes")
+            try retryDerivedData()
+        } catch {
+            note(error)
+            derived.record("an index does not match its table, and the indexes cannot be rebuilt: \(error)")
+        }
+    }
+
+    // MARK: Steps
+
+    /// Rebuilds each index in a transaction of its own, and suspends those that cannot be rebuilt.
+    private func rebuild(_ indexes: [StoredIndex], suspendsWithoutRoom: Bool) throws(StoreError) {
+        var rest = indexes[...]
+        while let index = rest.popFirst() {
+            do throws(StoreError) {
+                try changeDerivedData { () throws(StoreError) in
+                    try connection.prepareIfPossible("REINDEX main.\(quoted(index.name))")?.run()
+                }
+            } catch {
+                guard error.isRefusedValue || (suspendsWithoutRoom && error.isLackOfRoom) else { throw error }
+                guard index.isDerived || index.name.hasPrefix(StoredIndex.constraintPrefix) else {
+                    throw .corrupt(
+                        message: "\(connection.name): the rows of table \(index.table) do not fit its index \(index.name): \(error)")
+                }
+                guard index.origin == .unique else {
+                    try changeDerivedData { () throws(StoreError) in try SuspendedIndexes(connection: connection).suspend(index) }
+                    continue
+                }
+                var converted: [StoredIndex] = []
+                try changeDerivedData { () throws(StoreError) in converted = try connection.convertUniqueConstraints(of: index.table) }
+                rest = ArraySlice(converted + rest.filter { $0.table != index.table || $0.origin == .created })
+            }
+        }
+    }
+
+    /// Recomputes stale stored columns and creates suspended indexes, as far as the rows allow it now.
+    private func retryDerivedData() throws(StoreError) {
+        if !derived.staleTables.isEmpty {
+            for table in derived.staleTables {
+                guard let cause = try recomputeStoredColumns(of: table) else {
+                    derived.staleTables.removeAll { $0 == table }
+                    continue
+                }
+                derived.record("the stored generated columns of table \(table) cannot all be recomputed: \(cause)")
+            }
+            if derived.staleTables.isEmpty { try stamp() }
+        }
+        let suspended = SuspendedIndexes(connection: connection)
+        var remaining: [StoredIndex] = []
+        for index in try suspended.all() {
+            do throws(StoreError) {
+                try changeDerivedData { () throws(StoreError) in
+                    try connection.prepareIfPossible(index.definition)?.run()
+                    try suspended.forget(index)
+                }
+            } catch {
+                guard error.isRefusedValue || error.isLackOfRoom else { throw error }
+                remaining.append(index)
+                let cause = try index.firstFailure(connection) ?? error.description
+                derived.record("the index \(index.name) of table \(index.table) is suspended: \(cause)")
+            }
+        }
+        derived.suspended = remaining
+    }
+
+    /// Returns why some rows keep their old values; nil when all were recomputed. The table's indexes must be current.
+    private func recomputeStoredColumns(of table: String) throws(StoreError) -> String? {
+        guard let shape = try connection.shape(of: table), let column = shape.replicatedColumns.first ?? shape.keyColumns.first else {
+            return nil
+        }
+        // Triggers of other programs must not take this for a change of the rows.
+        _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
+        defer {
+            _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
+            try? settleTriggers()
+        }
+        var cause: String?
+        do throws(StoreError) {
+            // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
+            let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
+            try changeDerivedData { () throws(StoreError) in cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
+            }
+        } catch {
+            guard error.isLackOfRoom || error.isCorruptIndex else { throw error }
+            return error.description
+        }
+        try rebuild(try DerivedData(connection).indexes.filter { $0.table == shape.name }, suspendsWithoutRoom: true)
+        return cause
+    }
+
+    private func stamp() throws(StoreError) {
+        do throws(StoreError) {
+            try write { () throws(StoreError) in try DerivedStamp.write(connection, actor, generation: generation) }
+        } catch {
+            // Without the stamp, the next start rebuilds again.
+            guard error.isLackOfRoom else { throw error }
+        }
+    }
+
+    /// A transaction that makes no version, in memory that does not grow with the table.
+    private func changeDerivedData(_ body: () throws(StoreError) -> Void) throws(StoreError) {
+        derived.isRebuilding = true
+        defer { derived.isRebuilding = false }
+        func run() throws(StoreError) {
+            try write(changesMemory: true) { () throws(StoreError) in
+                context.setCapturing(false)
+                try body()
+                if try connection.integer("PRAGMA schema_version") != catalog.schemaVersion { try reloadCatalog() }
+                // Subscriptions may have results that came from stale data.
+                context.recorder?.hasForeignChanges = true
+                context.setCapturing(true)
+            }
+        }
+        if canSpare { try sparingMemory(run) } else { try run() }
+    }
+}
+
+extension StoreError {
+    /// SQLITE_CORRUPT_INDEX, a macro that Swift does not see.
+    static let corruptIndexCode = SQLITE_CORRUPT | 3 << 8
+
+    /// True when an index lacks the entry of a row. The tables are intact, so a rebuild fixes it.
+    var isCorruptIndex: Bool { if case .sqlite(Self.corruptIndexCode, _, _) = self { true } else { false } }
+
+    fileprivate var isLackOfRoom: Bool { isOutOfSpace || isOutOfMemory }
+}

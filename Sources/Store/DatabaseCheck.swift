@@ -40,6 +40,7 @@ public enum DatabaseCheck {
         try connection.execute("BEGIN")
         let isOurs: Bool
         do throws(StoreError) {
+            try connection.checkLogPageSize()
             isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
         } catch {
             // A log that does not belong to it may have made it unreadable.
@@ -71,7 +72,13 @@ public enum DatabaseCheck {
             tables: catalog.tables.count, isBackup: site == nil)
         do throws(StoreError) {
             try verifier.run()
-            outcome.violations = verifier.violations
+            let suspended = try DerivedData.failures(of: try SuspendedIndexes(connection: connection).all(), connection)
+            outcome.violations = verifier.violations + verifier.failingExpressions + suspended
+            if !outcome.violations.isEmpty, try !DerivedStamp.isCurrent(connection, actor, generation: outcome.generation),
+                try !DerivedData(connection).indexes.isEmpty
+            {
+                outcome.violations.append("another SQLite may have built the indexes on expressions: the next start rebuilds them")
+            }
         } catch {
             guard case .corrupt(let message) = error else { throw error }
             // What was found before goes with it.

@@ -27,6 +27,7 @@ struct ExistingDatabase {
         self.connection = connection
         self.path = path
         sqlite3_busy_timeout(connection.handle, 5_000)
+        try connection.checkLogPageSize()
         origin = try DatabaseOrigin(connection)
         guard origin == .corrosion, options.takesOverCorrosion else { return }
         try checkEncoding()

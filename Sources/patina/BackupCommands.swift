@@ -18,6 +18,8 @@ struct BackupCommand: ParsableCommand {
             With '-' the copy goes to standard output, behind a header with its length and checksum, as 'patina restore -' reads it: a \
             stream that was cut short or damaged is refused there. It is made whole first, in a file without a name beside the database.
 
+            The services that are registered at this host are not part of the backup: they belong to the host, in DATABASE-services.
+
             Reads the database file itself, so it must run on the agent's host; the agent need not run, and is not slowed while it does. \
             With --from-agent the running agent makes the copy and sends it over its admin socket. Progress goes to standard error when \
             that is a terminal.
@@ -45,6 +47,11 @@ struct BackupCommand: ParsableCommand {
     }
 
     func run() async throws {
+        try await write()
+        if let database = try? global.databasePath(), let note = RegistrationNotes.afterBackup(of: database) { Output.error(note) }
+    }
+
+    private func write() async throws {
         do {
             if fromAgent { return try await receive() }
             if path == "-" { return try stream() }
@@ -106,8 +113,11 @@ struct RestoreCommand: ParsableCommand {
             --self-actor-id it goes on as the actor of the database that is replaced, and with --actor-id as any other. It then never \
             gives out a version number again that it may have given out after the backup, and learns its own later writes from its peers.
 
-            The backup stays as it is. Programs that have the database open for reading see the old rows until the restored ones are \
-            there, all at once. When the command is interrupted, the database is what it was, or the restored one.
+            The backup is checked first, and a damaged one is refused. The backup stays as it is. Programs that have the database open \
+            for reading see the old rows until the restored ones are there, all at once. When the command is interrupted, the database \
+            is what it was, or the restored one.
+
+            A backup has no service registrations. Keep DATABASE-services in place, and this host keeps its registered services.
 
             With '-' the backup is read from standard input, as 'patina backup -' writes it; so is a file that holds such a stream. \
             Nothing is replaced before all of it has come, unharmed.
@@ -151,6 +161,7 @@ struct RestoreCommand: ParsableCommand {
             ProgressLine.clear()
             tell(result, of: database)
             if let warning = Self.warning(of: database, configuration.database.store) { Output.error(warning) }
+            if let warning = RegistrationNotes.afterRestore(of: database) { Output.error(warning) }
         } catch BackupError.sameFile where format.dialect == .corrosion && identity == .fresh {
             CommandLog.main.write(.info, "reused the db path, not copying database into place")
         } catch {
@@ -202,6 +213,10 @@ extension RestoreCommand {
         guard descriptor >= 0 else { throw Failure("\(path): \(String(cString: strerror(errno)))") }
         defer { if path != "-" { close(descriptor) } }
         let received = database + ".received"
+        var (source, target) = (stat(), stat())
+        if fstat(descriptor, &source) == 0, stat(received, &target) == 0, (source.st_dev, source.st_ino) == (target.st_dev, target.st_ino) {
+            throw Failure("\(received): a restore writes its own copy to this path: rename the backup first")
+        }
         let file = SnapshotFile(path: received)
         try file.takeAll(from: descriptor)
         return try withExtendedLifetime(file) { try Backup.restore(received, to: database, as: identity, progressed: progress.show) }

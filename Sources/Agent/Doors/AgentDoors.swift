@@ -47,7 +47,7 @@ struct AgentDoors: Sendable {
             try QUICSecurity(configuration.gossip.security).renew()
         }
         let registry = ServiceRegistry(
-            node, host: configuration.gossip.knownName, path: configuration.database.path + "-services",
+            node, host: configuration.gossip.knownName, path: RegistrationFile(database: configuration.database.path).path,
             copiesConsul: configuration.consul.isCopied, wallClock: { unixMilliseconds() }, logger: log.logger(label: "patina.services"))
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(

@@ -60,6 +60,7 @@ public enum Backup {
             let source = try Connection(database, readOnly: true, userStatementLimit: 0)
             defer { source.close() }
             sqlite3_busy_timeout(source.handle, busyMilliseconds)
+            try source.checkLogPageSize()
             if case .file(let original) = database { DatabaseFiles.make(path, like: original) }
             let destination = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
             defer { destination.close() }
@@ -82,7 +83,8 @@ public enum Backup {
 
     // MARK: Restore
 
-    /// Replaces a database by a backup, which stays as it is. No agent may have the database open.
+    /// Replaces a database by a backup, which stays as it is. No agent may have the database open. A damaged backup is refused with
+    /// `BackupError.unusable` before anything is replaced.
     ///
     /// Programs that have the database open for reading see the old rows until the restored ones are committed, all at once; when
     /// there is no database yet, it appears whole. Interrupted anywhere, the database is what it was, or the restored one.
@@ -98,7 +100,7 @@ public enum Backup {
             let before = CopyFile.size(database)
             let given = try chosen(identity, database, exists: before ?? 0 > 0)
             let partial = database + ".restoring"
-            guard !CopyFile.isSame(backup, partial), !CopyFile.isSame(backup, partial + importedSuffix) else {
+            guard !["", importedSuffix, BackupTrial.suffix].contains(where: { CopyFile.isSame(backup, partial + $0) }) else {
                 throw .unusable(
                     path: backup, reason: "this is where a restore puts its copy, and an interrupted one may have left it: rename it first")
             }
@@ -106,6 +108,7 @@ public enum Backup {
             do throws(BackupError) {
                 do throws(BackupError) {
                     try copy(backup: backup, to: partial, progressed)
+                    try inStore { () throws(StoreError) in try BackupTrial.run(partial) }
                 } catch {
                     if case .store(.corrupt(let reason)) = error { throw .unusable(path: backup, reason: reason) }
                     throw error
@@ -129,6 +132,13 @@ public enum Backup {
         }
     }
 
+    /// Whether a query finds a row in a restored database. False also when the database lacks the table.
+    package static func hasRows(in database: String, of query: String) -> Bool {
+        guard let connection = try? Connection.beside(.file(database)) else { return false }
+        defer { connection.close() }
+        return (try? connection.integer("SELECT EXISTS (\(query))")) == 1
+    }
+
     private static let importedSuffix = "-imported"
 
     /// A backup that Corrosion wrote is taken over first, beside the copy.
@@ -144,6 +154,7 @@ public enum Backup {
             let connection = try Connection(.file(backup), readOnly: true, userStatementLimit: 0)
             defer { connection.close() }
             sqlite3_busy_timeout(connection.handle, busyMilliseconds)
+            try connection.checkLogPageSize()
             guard try DatabaseOrigin(connection) == .corrosion else { return backup }
             connection.close()
             _ = try CorrosionImport.run(backup, to: imported, TakeOverSettings())

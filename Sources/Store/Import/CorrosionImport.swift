@@ -206,6 +206,7 @@ package enum CorrosionImport {
         } else {
             connection = try Connection(.immutable(path), readOnly: true, userStatementLimit: 0)
         }
+        try connection.checkLogPageSize()
         switch try DatabaseOrigin(connection) {
         case .corrosion: return connection
         case .patina: throw .corrupt(message: "\(path): this is a database of Patina already; there is nothing to import")

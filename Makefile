@@ -228,6 +228,11 @@ $(SCHEMATHESIS): | deps
 fuzz-scripts: deps ## Run a million mutated scripts and templates within small limits
 	RHAI_FUZZ_SCRIPTS=1000000 $(SWIFT) test $(DEBUGGING) --filter 'RhaiTests\.ScriptFuzzTests'
 
+.PHONY: fuzz-json
+fuzz-json: deps ## Give parse_json of templates a million seeded inputs, in 256 MiB (INPUTS="1000 5": how many, from which)
+	$(SWIFT) build $(OPTIMISED) --product random-json
+	ulimit -v 262144 && .build/release/random-json $(or $(INPUTS),1000000)
+
 clean: ## Delete what was built, and the Python environment
 	rm -rf .build .build-previous Benchmarks/.build .venv dist runs
 	git worktree prune

@@ -154,9 +154,11 @@ let package = Package(
             dependencies: ["PatinaFeeds", "PatinaStore", "PatinaProtocol", "PatinaJSON", "RandomQueries", "TestSupport"],
             path: "Tests/Feeds",
             exclude: ["Vectors"], swiftSettings: strict),
+        .target(name: "RandomJSON", dependencies: ["PatinaRhai"], path: "Tests/Random/JSON", swiftSettings: strict),
+        .executableTarget(name: "random-json", dependencies: ["RandomJSON"], path: "Tests/Random/JSONRunner", swiftSettings: strict),
         .testTarget(
-            name: "RhaiTests", dependencies: ["PatinaRhai", "PatinaTemplates", "PatinaJSON"], path: "Tests/Rhai", exclude: ["Vectors"],
-            swiftSettings: strict),
+            name: "RhaiTests", dependencies: ["PatinaRhai", "PatinaTemplates", "PatinaJSON", "RandomJSON"], path: "Tests/Rhai",
+            exclude: ["Vectors"], swiftSettings: strict),
         .testTarget(
             name: "ServicesTests",
             dependencies: ["PatinaServices", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO", "PatinaLogging", "TestSupport"],

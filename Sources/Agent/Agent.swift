@@ -136,6 +136,7 @@ public struct Agent: Sendable {
             throw error
         }
         doors.configuration.afterwards { templates.lookAgain() }
+        doors.report(templates)
         reloader.begin { [logger] in await doors.reload(logger) }
         announce(doors.addresses, node.actor, notifier)
         MappedCode.letGo()

@@ -51,6 +51,7 @@ public struct ScriptProgram {
         frame.isOutermost = true
         do {
             let value = try value(frame)
+            try run.checkBudget(.none)
             for variable in variables { scope.add(variable.name, try variable.share(frame)) }
             return value
         } catch {
@@ -71,15 +72,9 @@ public struct ScriptProgram {
 
     // MARK: Texts that a running script reads
 
-    static func parse(json text: String, _ call: NativeCall) throws(Stop) -> ScriptProgram {
-        var lexer = ScriptLexer(text, limits: call.run.limits)
-        lexer.isJSON = true
-        return try parse(lexer, .function, .expression, call.frame)
-    }
-
     /// A text for `eval`, which must not define functions.
     static func parse(evaluated text: String, _ frame: Frame) throws(Stop) -> ScriptProgram {
-        let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), .evaluated, .script, frame)
+        let program = try parse(ScriptLexer(text.trimmed(), limits: frame.run.limits), frame)
         guard program.functions.count == frame.module.functions.count else {
             let text = "Function definitions must be at global level and cannot be inside a block or another function"
             frame.run.failure = ScriptError(SyntaxFault(.functionPlace, text, .none))
@@ -88,10 +83,9 @@ public struct ScriptProgram {
         return program
     }
 
-    private static func parse(_ lexer: ScriptLexer, _ kind: FunctionScope.Kind, _ form: Form, _ frame: Frame) throws(Stop) -> ScriptProgram
-    {
+    private static func parse(_ lexer: ScriptLexer, _ frame: Frame) throws(Stop) -> ScriptProgram {
         do {
-            return try ScriptProgram(lexer, kind, form: form, functions: frame.module.functions)
+            return try ScriptProgram(lexer, .evaluated, form: .script, functions: frame.module.functions)
         } catch {
             frame.run.failure = ScriptError(error)
             throw .failure
@@ -99,7 +93,7 @@ public struct ScriptProgram {
     }
 
     /// Runs as a part of another script.
-    func evaluate(in frame: Frame, named: ScriptScope? = nil) throws(Stop) -> ScriptValue {
+    func evaluate(in frame: Frame, named: ScriptScope) throws(Stop) -> ScriptValue {
         let inner = Frame(run: frame.run, module: frame.module, slotCount: slotCount, this: frame.this, named: named)
         return try value(inner)
     }
@@ -117,7 +111,7 @@ public struct ScriptProgram {
         let frame = Frame(run: run, module: module, slotCount: program.slotCount, named: ScriptScope())
         frame.isOutermost = true
         _ = try program.value(frame)
-        for variable in frame.exported { module.exports[variable.name] = frame.slots[variable.slot].flat }
+        for variable in frame.exported { module.exports[variable.name] = run.capture(frame.slots[variable.slot].flat) }
         return module
     }
 }

@@ -6,11 +6,18 @@ final class QueryRows: ScriptObject {
     let typeName = "QueryResponse"
     var text: String { typeName }
     let columns: [String]
-    let rows: [[Value]]
+    private(set) var rows: [[Value]] = []
+    private let receipt: MemoryReceipt
 
-    init(columns: [String], rows: [[Value]]) {
+    init(columns: [String], _ budget: ScriptBudget) {
         self.columns = columns
-        self.rows = rows
+        receipt = MemoryReceipt(budget, bytes: columns.reduce(0) { $0 + MemoryLayout<String>.stride + $1.utf8.count })
+    }
+
+    func append(_ row: [Value]) {
+        rows.append(row)
+        // The list of rows doubles its capacity as it grows.
+        receipt.bytes += 2 * MemoryLayout<[Value]>.stride + row.allocatedBytes
     }
 
     func items() throws(ScriptFault) -> (any ScriptItems)? {
@@ -19,17 +26,17 @@ final class QueryRows: ScriptObject {
 
     func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
         switch (name, arguments.first) {
-        case ("to_csv", nil): return .string(CSV().text(columns, rows))
-        case ("to_csv", .map(let options)?) where arguments.count == 1:
+        case ("to_csv", nil): return .string(CSV().text(columns, rows, receipt.budget))
+        case ("to_csv", .map(let options, _)?) where arguments.count == 1:
             guard case .bool(let isForSpreadsheets)? = options["for_spreadsheets"] else { return nil }
-            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows))
-        case ("to_json", nil): return .string(RowsJSON().text(columns, rows))
-        case ("to_json", .map(let options)?) where arguments.count == 1:
+            return .string(CSV(isForSpreadsheets: isForSpreadsheets).text(columns, rows, receipt.budget))
+        case ("to_json", nil): return .string(RowsJSON().text(columns, rows, receipt.budget))
+        case ("to_json", .map(let options, _)?) where arguments.count == 1:
             var json = RowsJSON()
             if case .bool(let isPretty)? = options["pretty"] { json.isPretty = isPretty }
             if case .bool(let asArrays)? = options["row_values_as_array"] { json.rowsAreArrays = asArrays }
             if case .bool(let isForHTML)? = options["for_html"] { json.isForHTML = isForHTML }
-            return .string(json.text(columns, rows))
+            return .string(json.text(columns, rows, receipt.budget))
         default: return nil
         }
     }
@@ -58,6 +65,8 @@ final class QueryRow: ScriptObject {
     var text: String { typeName }
     private let columns: [String]
     private let values: [Value]
+    /// A row can outlive its result.
+    var bytes: Int { values.allocatedBytes }
 
     init(columns: [String], values: [Value]) {
         self.columns = columns
@@ -82,6 +91,7 @@ final class QueryCell: ScriptObject {
     var text: String { SQLiteValue(value).text }
     private let name: String
     private let value: Value
+    var bytes: Int { value.allocatedBytes }
 
     init(name: String, value: Value) {
         self.name = name
@@ -101,6 +111,7 @@ final class QueryCell: ScriptObject {
 final class SQLiteValue: ScriptObject {
     let typeName = "SqliteValue"
     let value: Value
+    var bytes: Int { value.allocatedBytes }
 
     init(_ value: Value) { self.value = value }
 
@@ -160,4 +171,20 @@ final class SQLiteValue: ScriptObject {
         let digits = Array("0123456789abcdef".utf8)
         return String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
+}
+
+/// What an array takes besides its items, with the allocator's header.
+private let arrayOverhead = 48
+
+extension Value {
+    var allocatedBytes: Int {
+        switch self {
+        case .text(let bytes), .blob(let bytes): arrayOverhead + bytes.capacity
+        case .null, .integer, .real: 0
+        }
+    }
+}
+
+extension [Value] {
+    fileprivate var allocatedBytes: Int { reduce(arrayOverhead + capacity * MemoryLayout<Value>.stride) { $0 + $1.allocatedBytes } }
 }

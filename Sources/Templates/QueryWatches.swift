@@ -1,6 +1,7 @@
 import PatinaClient
 import PatinaIO
 import PatinaProtocol
+import PatinaRhai
 
 /// Follows the queries of a template, and asks anew each time it is rendered: what it shows is never older than the change that woke it.
 final class WatchingDatabase: TemplateDatabase {
@@ -13,6 +14,8 @@ final class WatchingDatabase: TemplateDatabase {
     private let bell: TemplateBell
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
+    /// The statements stay in memory with their watches, so they count against the rendering that asks them.
+    private var statementReceipts: [MemoryReceipt] = []
     /// Why queries of the last rendering are not followed.
     private(set) var unfollowed: [String] = []
 
@@ -36,14 +39,15 @@ final class WatchingDatabase: TemplateDatabase {
 
     /// Forgets queries that the last rendering did not ask.
     func endRendering() {
+        statementReceipts = []
         for (statement, watch) in watches where !used.contains(statement) {
             watch.stop()
             watches[statement] = nil
         }
     }
 
-    func rows(of statement: Statement) throws(TemplateFault) -> QueryRows {
-        used.insert(statement)
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+        if used.insert(statement).inserted { statementReceipts.append(MemoryReceipt(budget, bytes: statement.allocatedBytes)) }
         if watches[statement]?.hasEnded ?? true {
             guard watches.count < Self.limit else {
                 throw TemplateFault("the template asks more than \(Self.limit) different queries; join them, or ask one for all rows")
@@ -52,16 +56,26 @@ final class WatchingDatabase: TemplateDatabase {
             watches[statement] = watch
             do throws(TemplateFault) {
                 // From here on no change is missed.
-                try watch.begin()
+                try watch.begin(within: budget.remainingTime)
             } catch {
                 guard !error.isTemporary else { throw error }
                 // Some queries can be asked and not followed; what is wrong with the others, the agent says better when they are asked.
-                let rows = try plain.rows(of: statement)
+                let rows = try plain.rows(of: statement, within: budget)
                 unfollowed.append("changes of this query are not noticed: \(error.description) (\(statement.sql))")
                 return rows
             }
         }
-        return try plain.rows(of: statement)
+        return try plain.rows(of: statement, within: budget)
+    }
+}
+
+extension Statement {
+    fileprivate var allocatedBytes: Int {
+        switch parameters {
+        case .none: sql.utf8.count
+        case .positional(let values): values.reduce(sql.utf8.count) { $0 + $1.allocatedBytes }
+        case .named(let values): values.reduce(sql.utf8.count) { $0 + $1.value.allocatedBytes }
+        }
     }
 }
 
@@ -129,16 +143,22 @@ private final class QueryWatch: Sendable {
 
     var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }
 
-    /// Blocks until the agent follows the query.
-    func begin() throws(TemplateFault) {
+    /// Blocks until the agent follows the query. When the time is up first, the watch ends.
+    func begin(within time: Duration?) throws(TemplateFault) {
         let task = Task { [self] in await follow() }
         self.task.withLock { $0 = task }
-        let result = state.wait { state -> Result<Void, TemplateFault>? in
+        let deadline = time.map { Instant.now + $0 }
+        let result = state.waitWithDeadline { state -> Monitor<State>.Outcome<Result<Void, TemplateFault>> in
             switch state {
-            case .starting: nil
-            case .following: .success(())
-            case .ended(let fault): .failure(fault)
+            case .starting: .waiting(until: deadline)
+            case .following: .done(.success(()))
+            case .ended(let fault): .done(.failure(fault))
             }
+        }
+        guard let result else {
+            stop()
+            state.withLock { $0 = .ended(.overBudget) }
+            throw .overBudget
         }
         try result.get()
     }
@@ -151,7 +171,7 @@ private final class QueryWatch: Sendable {
                 switch event {
                 case .begin(_, let reason): if reason != nil { bell.ring() }
                 case .row: continue
-                case .ready: state.withLockSignalling { $0 = .following }
+                case .ready: state.withLockSignalling { if case .starting = $0 { $0 = .following } }
                 case .insert, .update, .delete: bell.ring()
                 }
             }

@@ -9,9 +9,10 @@ struct RowsJSON {
     /// Nothing in it ends a `<script>`: `<`, `>` and `&` are written as `\u003c` and so on.
     var isForHTML = false
 
-    func text(_ columns: [String], _ rows: [[Value]]) -> String {
+    func text(_ columns: [String], _ rows: [[Value]], _ budget: ScriptBudget) -> String {
         var writer = JSONWriter()
         list(rows, "[", "]", depth: 0, &writer) { row, writer in
+            guard budget.allows(text: writer.bytes.count) else { return }
             guard !rowsAreArrays else {
                 return list(row, "[", "]", depth: 1, &writer) { value, writer in write(value, &writer) }
             }
@@ -25,7 +26,7 @@ struct RowsJSON {
         }
         let text = String(decoding: writer.bytes, as: UTF8.self)
         // They stand in texts only.
-        guard isForHTML else { return text }
+        guard isForHTML, budget.allows(text: text.utf8.reduce(0) { $0 + ("<>&".utf8.contains($1) ? 6 : 1) }) else { return text }
         return SafeText.escaped(text) { "<>&".unicodeScalars.contains($0) ? "\\u00" + String($0.value, radix: 16) : nil }
     }
 
@@ -66,9 +67,9 @@ struct CSV {
     /// Texts that a spreadsheet would take for a formula begin with an apostrophe.
     var isForSpreadsheets = false
 
-    func text(_ columns: [String], _ rows: [[Value]]) -> String {
+    func text(_ columns: [String], _ rows: [[Value]], _ budget: ScriptBudget) -> String {
         var text = line(columns.map(plain))
-        for row in rows { text += line(row.map(field)) }
+        for row in rows where budget.allows(text: text.utf8.count) { text += line(row.map(field)) }
         return text
     }
 
@@ -76,10 +77,7 @@ struct CSV {
     func cell(_ value: Value) -> String { Self.quoted(field(value)) }
 
     private func plain(_ text: String) -> String {
-        guard isForSpreadsheets, let first = text.unicodeScalars.first,
-            "=+-@\t\r\n\u{FF1D}\u{FF0B}\u{FF0D}\u{FF20}".unicodeScalars.contains(first)
-        else { return text }
-        return "'" + text
+        isForSpreadsheets ? SpreadsheetText.inert(text) : text
     }
 
     private func field(_ value: Value) -> String {
@@ -98,6 +96,6 @@ struct CSV {
 
     private static func quoted(_ field: String) -> String {
         guard field.utf8.contains(where: { "\",\r\n".utf8.contains($0) }) else { return field }
-        return "\"" + field.unicodeScalars.map { $0 == "\"" ? "\"\"" : String(Character($0)) }.joined() + "\""
+        return "\"" + SafeText.escaped(field) { $0 == "\"" ? "\"\"" : nil } + "\""
     }
 }

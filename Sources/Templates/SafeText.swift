@@ -66,8 +66,11 @@ enum SafeText {
     static let names = ["html", "urlquery", "csv", "quoted", "word", "is_word", "is_address"]
 
     /// What such a function gives.
-    static func call(_ name: String, _ value: ScriptValue) throws(ScriptFault) -> ScriptValue? {
+    static func call(_ name: String, _ value: ScriptValue, _ budget: ScriptBudget) throws(ScriptFault) -> ScriptValue? {
         let text = value.text
+        // An escape has at most five bytes, and a text that grows is in memory twice.
+        let longest = text.utf8.reduce(0) { $0 + (isLetter($1) ? 1 : 5) }
+        guard budget.allows(bytes: 2 * longest) else { throw ScriptFault(TemplateFault.overBudget.description) }
         switch name {
         case "html": return .string(html(text))
         case "urlquery": return .string(url(text))

@@ -5,28 +5,42 @@ import PatinaRhai
 
 /// Answers the queries of a template while it is rendered.
 protocol TemplateDatabase: AnyObject {
-    func rows(of statement: Statement) throws(TemplateFault) -> QueryRows
+    /// Gives up when the rows or the wait exceed the budget.
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows
 }
 
 /// Asks the agent, and remembers nothing.
 final class PlainDatabase: TemplateDatabase {
+    /// The agent's own timeout for one row.
+    private static let rowTimeout = Duration.seconds(60)
+
     private let client: AgentClient
 
     init(_ client: AgentClient) { self.client = client }
 
-    func rows(of statement: Statement) throws(TemplateFault) -> QueryRows {
-        do {
-            let answer = try client.rows(of: statement)
-            var rows: [[Value]] = []
-            while let row = try answer.next() { rows.append(row) }
-            return QueryRows(columns: answer.columns, rows: rows)
+    func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+        guard budget.allows(wait: .zero) else { throw .overBudget }
+        // The agent interrupts a query that is silent for the rest of the rendering's time. Zero would mean no timeout.
+        let timeout = budget.remainingTime.flatMap { $0 < Self.rowTimeout ? $0 + .milliseconds(10) : nil }
+        do throws(AgentClientError) {
+            let answer = try client.rows(of: statement, timeout: timeout)
+            let result = QueryRows(columns: answer.columns, budget)
+            while let row = try answer.next() {
+                result.append(row)
+                guard budget.allows(wait: .zero) else { break }
+            }
+            if budget.allows(wait: .zero) { return result }
         } catch {
-            throw TemplateFault(error)
+            if budget.allows(wait: .zero) { throw TemplateFault(error) }
         }
+        throw .overBudget
     }
 }
 
 extension TemplateFault {
+    /// The run replaces it with an error that names the limit.
+    static let overBudget = TemplateFault("the rendering has reached a limit")
+
     init(_ error: AgentClientError) {
         switch error {
         case .refused(_, 401, _):
@@ -41,6 +55,7 @@ extension TemplateFault {
 /// What a template can do beside what the language has: `sql`, `hostname`, `import`, output, and what keeps text text.
 struct TemplateFunctions {
     let database: any TemplateDatabase
+    let budget: ScriptBudget
     /// Folders in which `import "name"` looks for `name.rhai`.
     let folders: [String]
     /// Takes lines of `print` and `debug`.
@@ -49,13 +64,15 @@ struct TemplateFunctions {
     /// - Parameter note: told why a query failed, which the script's own error says in fewer words.
     func environment(note: @escaping (TemplateFault) -> Void, imported: @escaping (String) -> Void) -> ScriptEnvironment {
         var environment = ScriptEnvironment.system
+        environment.budget = budget
         func hostname(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
             arguments.isEmpty ? .string(Environment.hostName ?? "localhost") : nil
         }
         func sql(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
-            guard case .string(let sql)? = arguments.first, let parameters = Self.parameters(arguments.dropFirst()) else { return nil }
+            guard case .string(let sql, _)? = arguments.first, let parameters = parameters(arguments.dropFirst()) else { return nil }
             do throws(TemplateFault) {
-                return .object(try database.rows(of: Statement(sql, parameters)))
+                guard budget.allows(wait: .zero) else { throw .overBudget }
+                return .object(try database.rows(of: Statement(sql, parameters), within: budget))
             } catch {
                 note(error)
                 throw ScriptFault(error.description)
@@ -65,7 +82,7 @@ struct TemplateFunctions {
         for name in SafeText.names {
             func keep(_ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? {
                 guard arguments.count == 1 else { return nil }
-                return try SafeText.call(name, arguments[0])
+                return try SafeText.call(name, arguments[0], budget)
             }
             environment.functions[name] = keep
         }
@@ -84,12 +101,20 @@ struct TemplateFunctions {
     }
 
     /// Nil when nothing fits: one array, one map, or nothing.
-    private static func parameters(_ arguments: ArraySlice<ScriptValue>) -> Statement.Parameters? {
+    private func parameters(_ arguments: ArraySlice<ScriptValue>) -> Statement.Parameters? {
         guard let argument = arguments.first else { return Statement.Parameters.none }
         guard arguments.count == 1 else { return nil }
+        // Items that share one text each get a copy of it.
+        var bytes = 0
+        func value(_ item: ScriptValue) -> Value {
+            guard budget.allows(text: bytes) else { return .null }
+            let value = Self.value(item)
+            bytes += value.allocatedBytes
+            return value
+        }
         switch argument {
-        case .array(let values): return .positional(values.map(value))
-        case .map(let map):
+        case .array(let values, _): return .positional(values.map(value))
+        case .map(let map, _):
             // Without its sigil a name means none.
             let named = map.items.filter { ":$@".contains($0.key.prefix(1)) && !$0.key.isEmpty }
             return .named(named.map { Statement.NamedValue(name: $0.key, value: value($0.value)) })
@@ -104,8 +129,8 @@ struct TemplateFunctions {
         case .bool(let value): .integer(value ? 1 : 0)
         case .int(let value): .integer(value)
         case .float(let value): .real(value)
-        case .blob(let bytes): .blob(bytes)
-        case .object(let object): (object as? SQLiteValue)?.value ?? .text(object.text)
+        case .blob(let bytes, _): .blob(bytes)
+        case .object(let object, _): (object as? SQLiteValue)?.value ?? .text(object.text)
         default: .text(value.text)
         }
     }

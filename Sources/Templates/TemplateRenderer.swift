@@ -6,6 +6,7 @@ import PatinaRhai
 /// One template: read again when its file has changed, and rendered whenever asked.
 final class TemplateRenderer {
     let rule: TemplateRule
+    private let pool: ScriptMemoryPool?
     private var program: (text: String, program: ScriptProgram)?
     /// Files that the last rendering was made of, and how they looked.
     private var files: [String: FileMark] = [:]
@@ -15,7 +16,11 @@ final class TemplateRenderer {
     /// How many of them are kept.
     private static let warningsMaximum = 20
 
-    init(_ rule: TemplateRule) { self.rule = rule }
+    /// - Parameter pool: the memory that it shares with templates on other threads.
+    init(_ rule: TemplateRule, pool: ScriptMemoryPool? = nil) {
+        self.rule = rule
+        self.pool = pool
+    }
 
     /// Whether a file that the text is made of looks otherwise than it did.
     var hasChangedFiles: Bool { files.contains { FileMark($0.key) != $0.value } }
@@ -45,19 +50,21 @@ final class TemplateRenderer {
     /// The text, from rows as they are now. `load` comes first.
     func render(from database: any TemplateDatabase, print: @escaping (String) -> Void) throws(TemplateFault) -> String {
         guard let (text, program) = program else { return "" }
+        let budget = ScriptBudget(rule.limits, pool: pool)
+        defer { budget.releaseCycles() }
         let writer = ScriptWriter()
         let scope = ScriptScope()
         scope.set("__tpl_writer", .object(writer), isConstant: true)
         var refusal: TemplateFault?
         var imported: [String] = []
-        let functions = TemplateFunctions(database: database, folders: folders, print: print)
+        let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
         var environment = functions.environment(note: { refusal = $0 }, imported: { imported.append($0) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
         defer { for path in imported { files[path] = FileMark(path) } }
         do {
             _ = try program.run(environment, scope: scope)
         } catch {
-            if let refusal, refusal.isTemporary { throw refusal }
+            if let refusal, refusal.isTemporary, error.limit == nil { throw refusal }
             throw fault(error, text)
         }
         return writer.text
@@ -73,7 +80,10 @@ final class TemplateRenderer {
         let place =
             error.origin.isKnown && error.calls.allSatisfy { $0.source.isEmpty } ? ":\(error.origin.line):\(error.origin.column)" : ""
         let excerpt = error.excerpt(of: text).map { "\n" + $0 } ?? ""
-        return TemplateFault("\(rule.source)\(place): \(error.message)\(excerpt)")
+        let advice = error.limit.map { "\nThe template reached the limit \($0); see docs/templates.md#limits" } ?? ""
+        var fault = TemplateFault("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
+        fault.limit = error.limit
+        return fault
     }
 }
 

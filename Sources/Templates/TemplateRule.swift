@@ -19,6 +19,12 @@ public struct TemplateRule: Hashable, Sendable {
         if let command { self.command = try ShellWords.split(command) }
     }
 
+    /// The memory that templates share when they render at the same time: the largest of their limits.
+    public static func memoryPool(for rules: [TemplateRule]) -> ScriptMemoryPool { ScriptMemoryPool(for: rules.map(\.limits)) }
+
+    /// Replaces the limits with the defaults for a process that may use so many bytes.
+    package mutating func resetLimits(memory: Int) { limits = .templates(memory: memory) }
+
     /// A template that is only read: `SOURCE`, or what `init(argument:)` takes.
     public init(checked argument: String) throws(TemplateFault) {
         guard !argument.contains(":") else {
@@ -43,6 +49,8 @@ public struct TemplateFault: Error, Hashable, Sendable, CustomStringConvertible 
     public let description: String
     /// Whether it may help to try again: the agent did not answer.
     public var isTemporary = false
+    /// The limit that the rendering reached, with its value: `seconds = 60`.
+    public var limit: String?
 
     init(_ description: String, isTemporary: Bool = false) {
         self.description = description
@@ -51,17 +59,22 @@ public struct TemplateFault: Error, Hashable, Sendable, CustomStringConvertible 
 }
 
 extension ScriptLimits {
-    /// What a template may cost when nobody says otherwise: seconds of work and hundreds of megabytes, far above what files need, and less
-    /// where there is little memory: several texts of that length are there at a time.
-    public static let templates: ScriptLimits = {
+    /// The default limits of a template, for the memory that the system allows this process.
+    public static let templates = templates(memory: AvailableMemory.find().bytes)
+
+    /// The default limits of a template: far above what files need, and lower where there is little memory.
+    ///
+    /// - Parameter memory: the bytes that the whole process may use.
+    public static func templates(memory: Int) -> ScriptLimits {
         var limits = ScriptLimits()
         limits.operations = 100_000_000
-        let memory = AvailableMemory.find().bytes
+        limits.seconds = 60
+        limits.memory = max(16 << 20, memory / 4)
         limits.stringSize = min(256 << 20, max(4 << 20, memory / 16))
         limits.arraySize = min(4_000_000, max(100_000, memory / 1_024))
         limits.mapSize = 1_000_000
         return limits
-    }()
+    }
 }
 
 /// A command line as a shell would cut it: white space separates, quotes and backslashes keep it. Nothing is expanded.

@@ -25,8 +25,14 @@ public final class TemplateWorker: Sendable {
     private let client: AgentClient
     private let report: @Sendable (TemplateEvent) -> Void
     private let bell = TemplateBell()
+    private let pool: ScriptMemoryPool?
+    private let failure = Monitor<TemplateFault?>(nil)
 
-    public init(_ rule: TemplateRule, client: AgentClient, report: @escaping @Sendable (TemplateEvent) -> Void) {
+    /// - Parameter pool: the memory that it shares with other templates.
+    public init(
+        _ rule: TemplateRule, client: AgentClient, pool: ScriptMemoryPool? = nil, report: @escaping @Sendable (TemplateEvent) -> Void
+    ) {
+        self.pool = pool
         self.rule = rule
         self.client = client
         self.report = report
@@ -40,8 +46,17 @@ public final class TemplateWorker: Sendable {
     /// Ends the thread when it is done with what it does.
     public func stop() { bell.end() }
 
+    /// A sentence for the status while the last attempt has failed. It leaves the reason to the log: a reason can quote rows that readers
+    /// of the status may not see.
+    public var problem: String? {
+        failure.withLock { $0 }.map { fault in
+            let what = fault.limit.map { "reached the limit \($0)" } ?? "or its command failed"
+            return "the template \(rule.source) \(what), so \(rule.destination) may be out of date; the agent's log has the details"
+        }
+    }
+
     private func run() {
-        let renderer = TemplateRenderer(rule)
+        let renderer = TemplateRenderer(rule, pool: pool)
         let database = WatchingDatabase(client, bell)
         var output = TemplateOutput(rule)
         var looks = DestinationLooks()
@@ -65,7 +80,9 @@ public final class TemplateWorker: Sendable {
                 if !database.unfollowed.isEmpty { say(.warned(database.unfollowed.joined(separator: "\n"))) }
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
+                failure.withLock { $0 = nil }
             } catch {
+                failure.withLock { $0 = error }
                 say(.failed(error.description))
                 retry = .now + pause
                 pause = min(pause * 2, Self.pauses.upperBound)

@@ -70,8 +70,9 @@ struct TemplateCommand: ParsableCommand {
                 return warnings
             }
         }
+        let pool = TemplateRule.memoryPool(for: rules)
         for rule in rules {
-            TemplateWorker(rule, client: client) { event in
+            TemplateWorker(rule, client: client, pool: pool) { event in
                 switch event {
                 case .written(let path, let bytes): if Dialect.current == .patina { Output.error("wrote \(path), \(bytes) bytes") }
                 case .warned(let text): Output.error("warning: \(text)")

@@ -18,6 +18,11 @@ import Testing
             "functions/try_catch/41", "limits/string_size/07",
         ],
         "rewrites x = x + y as x += y, which reads x later": ["functions/data_race/11"],
+        "parse_json reads JSON there with the parser of scripts": ["maps/parse_json/22", "maps/parse_json/28", "maps/parse_json/29"],
+        "malformed JSON is an error here that scripts can catch, at the place of the call": [
+            "errors/caught/47", "functions/try_catch/20", "maps/parse_json/12", "maps/parse_json/13", "maps/parse_json/24",
+            "maps/parse_json/26", "maps/parse_json/27",
+        ],
         "values carry no tags here": ["numbers/types/22"],
     ]
 

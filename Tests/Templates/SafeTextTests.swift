@@ -9,8 +9,11 @@ import Testing
 
 @Suite struct SafeTextTests {
     private final class NoDatabase: TemplateDatabase {
-        func rows(of statement: Statement) throws(TemplateFault) -> QueryRows {
-            QueryRows(columns: ["=a", "b"], rows: [[.text(Array(statement.sql.utf8)), .integer(-1)], [.text(Array("+1".utf8)), .null]])
+        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
+            let result = QueryRows(columns: ["=a", "b"], budget)
+            result.append([.text(Array(statement.sql.utf8)), .integer(-1)])
+            result.append([.text(Array("+1".utf8)), .null])
+            return result
         }
     }
 

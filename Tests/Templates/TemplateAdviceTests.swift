@@ -9,11 +9,13 @@ import Testing
 
 @Suite struct TemplateAdviceTests {
     private final class OneRow: TemplateDatabase {
-        func rows(of statement: Statement) throws(TemplateFault) -> QueryRows {
+        func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateFault) -> QueryRows {
             let text = Value.text(Array("a".utf8))
             let number = Value.text(Array("80".utf8))
-            return QueryRows(
-                columns: ["n", "t", "s", "u"], rows: [[.integer(1), text, number, .null], [.integer(1), .null, number, text]])
+            let result = QueryRows(columns: ["n", "t", "s", "u"], budget)
+            result.append([.integer(1), text, number, .null])
+            result.append([.integer(1), .null, number, text])
+            return result
         }
     }
 

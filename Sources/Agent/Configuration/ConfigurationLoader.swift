@@ -105,13 +105,13 @@ extension AgentConfiguration {
         var configuration = AgentConfiguration(
             database: Database(path: path), api: API(bind: bind), gossip: Gossip(bind: gossipBind, security: security))
         configuration.api.tls = try tls(reader)
-        configuration.templates = try templates(reader)
         for setting in Settings.all {
             do throws(ConfigurationError) { try setting.read?(reader, setting.key, &configuration) } catch {
                 guard dialect == .patina, Settings.lenient.contains(setting.key) else { throw error }
                 warnings.append("\(error); \(setting.key) is ignored")
             }
         }
+        configuration.templates = try templates(reader, memory: MemoryBudget(configuration).available.bytes)
         configuration.hasSecretsInFile = hasSecrets
         configuration.given = tree
         configuration.warnings = warnings + configuration.warnings + configuration.openDoors

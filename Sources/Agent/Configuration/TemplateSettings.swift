@@ -2,7 +2,9 @@ import PatinaTemplates
 
 extension AgentConfiguration {
     /// The tables of `[[template]]`, or the one of `[template]`.
-    static func templates(_ reader: ConfigurationReader) throws(ConfigurationError) -> [TemplateRule] {
+    ///
+    /// - Parameter memory: the bytes that the agent may use, from which the default limits follow.
+    static func templates(_ reader: ConfigurationReader, memory: @autoclosure () -> Int) throws(ConfigurationError) -> [TemplateRule] {
         let tables: [ConfigurationValue] =
             switch reader.tree["template"] {
             case nil: []
@@ -14,7 +16,7 @@ extension AgentConfiguration {
             guard case .table = table else { throw reader.invalid("template", table, "one or more tables: [[template]]") }
             var tree = ConfigurationTable()
             tree["template"] = table
-            rules.append(try template(ConfigurationReader(tree: tree, file: reader.file)))
+            rules.append(try template(ConfigurationReader(tree: tree, file: reader.file), memory: memory()))
         }
         guard reader.has("api.tokens_file") || rules.allSatisfy({ $0.tokenName == nil }) else {
             throw reader.missing("api.tokens_file", example: "tokens_file = \"/etc/patina/tokens.toml\" (template.token_name needs it)")
@@ -22,7 +24,7 @@ extension AgentConfiguration {
         return rules
     }
 
-    private static func template(_ reader: ConfigurationReader) throws(ConfigurationError) -> TemplateRule {
+    private static func template(_ reader: ConfigurationReader, memory: Int) throws(ConfigurationError) -> TemplateRule {
         guard let source = try reader.string("template.source") else {
             throw reader.missing("template.source", example: "source = \"/etc/patina/upstreams.conf.rhai\"")
         }
@@ -36,6 +38,7 @@ extension AgentConfiguration {
         } catch {
             throw reader.invalid("template.command", .string(command ?? ""), "a command line whose quotes are closed")
         }
+        rule.resetLimits(memory: memory)
         rule.tokenName = try reader.string("template.token_name")
         if let reason = rule.tokenName.flatMap(NamedToken.mistake(inName:)) { throw reader.unusable("template.token_name", reason) }
         guard case .table(let limits)? = reader.tree[["template", "limits"]] else { return rule }

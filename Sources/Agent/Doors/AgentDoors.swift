@@ -30,6 +30,7 @@ struct AgentDoors: Sendable {
     private let doors: [any Door]
     private let services: Task<Void, Never>
     private let certificates: CertificateKeeper
+    private let templates: Monitor<AgentTemplates?>
 
     var tokens: TokenKeeper? { house.tokens }
 
@@ -65,12 +66,13 @@ struct AgentDoors: Sendable {
             throw error
         }
         let shut = ShutDoors()
+        let templates = Monitor<AgentTemplates?>(nil)
         let house = House(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             overseer: Overseer(backend: node, certificates: { certificates.inUse }), tokens: tokens, registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut)
         node.countAmongTroubles {
-            certificates.symptoms
+            certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + shut.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
         }
         var doors: [any Door] = []
@@ -92,8 +94,11 @@ struct AgentDoors: Sendable {
         for door in doors { door.enter(into: &addresses) }
         return AgentDoors(
             addresses: addresses, configuration: reload, socket: socket, house: house, doors: doors, services: services,
-            certificates: certificates)
+            certificates: certificates, templates: templates)
     }
+
+    /// From now on, templates that fail are among the problems of this host. They start after the API that they query.
+    func report(_ started: AgentTemplates) { templates.withLock { $0 = started } }
 
     private static func identity(_ tls: AgentConfiguration.TLS?) throws(AgentError) -> ServerIdentity? {
         guard let tls else { return nil }

@@ -15,8 +15,9 @@ struct AgentTemplates: Sendable {
             if let name = rule.tokenName { api.bearerToken = tokens?.ownToken(as: name) }
             return try api.client(at: addresses)
         }
+        let pool = TemplateRule.memoryPool(for: configuration.templates)
         let workers = zip(configuration.templates, clients).map { rule, client in
-            TemplateWorker(rule, client: client) { event in
+            TemplateWorker(rule, client: client, pool: pool) { event in
                 switch event {
                 case .written(let path, let bytes): logger.info("template rendered", metadata: ["path": "\(path)", "bytes": "\(bytes)"])
                 case .warned(let text): logger.warning("\(text)")
@@ -31,6 +32,9 @@ struct AgentTemplates: Sendable {
 
     /// Renders all of them at once, and looks whether their files still have the text.
     func lookAgain() { for worker in workers { worker.lookAgain() } }
+
+    /// A sentence for each template whose last attempt failed.
+    var problems: [String] { workers.compactMap(\.problem) }
 
     func stop() { for worker in workers { worker.stop() } }
 }

@@ -29,9 +29,17 @@ public struct AvailableMemory: Hashable, Sendable {
     /// take, or the system, where it was large or memory gets scarce (`FreedMemory`). Where there is more, it becomes cheaper
     /// to free on one thread what another has taken, as requests do. To be called once, before most threads are started.
     public func economise() {
-        guard bytes < 1 << 30 else { return patina_free_small_pieces_unlocked() }
-        patina_bound_memory_pools(2, 1 << 20)
+        let isLittle = bytes < 1 << 30
+        if isLittle || Self.isAddressSpaceScarce { patina_bound_memory_pools(2, 1 << 20) }
+        guard isLittle else { return patina_free_small_pieces_unlocked() }
         FreedMemory.lookAfter(available: bytes)
+    }
+
+    /// Each pool of memory reserves 64 MiB of addresses, used or not. With a pool for each thread, they would take most of what a
+    /// `ulimit -v` of a few GiB allows, and an allocation within its budget would fail.
+    private static var isAddressSpaceScarce: Bool {
+        var limit = rlimit()
+        return getrlimit(__rlimit_resource_t(RLIMIT_AS.rawValue), &limit) == 0 && limit.rlim_cur <= 4 << 30
     }
 
     /// The limits of the control groups that this process is in, and of all above them, as far as they are to be seen here.

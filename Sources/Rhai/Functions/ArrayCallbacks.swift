@@ -4,6 +4,8 @@ extension NativeFunctions {
         each("map") { items, pointer, call in
             var results: [ScriptValue] = []
             results.reserveCapacity(items.count)
+            let unfinished = MemoryReceipt(call.run.budget, bytes: items.count * MemoryLayout<ScriptValue>.stride)
+            defer { withExtendedLifetime(unfinished) {} }
             for (index, item) in items.enumerated() { results.append(try call.result(pointer, item, index)) }
             return .array(results)
         },
@@ -158,7 +160,7 @@ extension NativeFunctions {
         case .int: return items.sorted { $0.integer < $1.integer }
         case .float: return items.sorted { $0.double < $1.double }
         case .bool: return items.sorted { !$0.truth && $1.truth }
-        case .string, .character: return items.sorted { $0.text.precedes($1.text) }
+        case .string, .character: return items.sorted { call.run.budget.allowsWork() && $0.text.precedes($1.text) }
         case .unit: return items
         default: throw call.run.functionNotFound("elements of \(items[0].typeName) cannot be sorted", call.position)
         }

@@ -30,8 +30,7 @@ extension NativeFunctions {
         change("pad", [.int, .any]) { items, others, call in
             let missing = max(0, others[0].integer) - Int64(items.count)
             guard missing > 0 else { return .unit }
-            let limit = call.run.limits.arraySize
-            guard limit == 0 || others[0].integer <= Int64(limit) else { throw call.run.tooLarge("Size of array/BLOB") }
+            try call.run.reserve(items: Int(others[0].integer), call.position)
             try call.run.step(call.position, Int(clamping: missing / 64))
             items += Array(repeating: others[1], count: Int(missing))
             return .unit

@@ -8,7 +8,10 @@ extension NativeFunctions {
             NativeFunction("contains", .blob, [.int]) { blob, others, _ in
                 .bool(blob.bytes.contains(UInt8(truncatingIfNeeded: others[0].integer)))
             },
-            NativeFunction("to_array", .blob) { blob, _, _ in .array(blob.bytes.map { .int(Int64($0)) }) },
+            NativeFunction("to_array", .blob) { blob, _, call in
+                try call.run.reserve(items: blob.bytes.count, call.position)
+                return .array(blob.bytes.map { .int(Int64($0)) })
+            },
             NativeFunction("as_string", .blob) { blob, _, _ in .string(String(decoding: blob.bytes, as: UTF8.self)) },
             NativeFunction("get", .blob, [.int]) { blob, others, _ in
                 let place = clipped(blob.bytes.count, start: others[0].integer, length: 0).lowerBound
@@ -26,7 +29,7 @@ extension NativeFunctions {
             changeBytes("append", [[.int, .blob, .string, .character]]) { bytes, others, _ in
                 switch others[0] {
                 case .int(let value): bytes.append(UInt8(truncatingIfNeeded: value))
-                case .blob(let more): bytes += more
+                case .blob(let more, _): bytes += more
                 default: bytes += Array(others[0].text.utf8)
                 }
                 return .unit
@@ -136,8 +139,9 @@ extension NativeFunctions {
 
     private static func zeros(_ count: Int64, _ value: Int64, _ call: NativeCall) throws(Stop) -> [UInt8] {
         guard count > 0 else { return [] }
-        let limit = call.run.limits.arraySize
-        guard count <= (limit == 0 ? 1 << 32 : Int64(limit)) else { throw call.run.tooLarge("Size of array/BLOB", call.position) }
+        try call.run.check(items: Int(count), call.position)
+        try call.run.reserve(Int(count), call.position)
+        guard count <= 1 << 32 else { throw call.run.tooLarge("Size of array/BLOB", \.arraySize, call.position) }
         return Array(repeating: UInt8(truncatingIfNeeded: value), count: Int(count))
     }
 

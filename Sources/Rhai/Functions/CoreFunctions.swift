@@ -8,7 +8,7 @@ extension NativeFunctions {
     ]
 
     static let core: [NativeFunction] = [
-        NativeFunction("to_string", .any) { value, _, _ in .string(value.text) },
+        NativeFunction("to_string", .any) { value, _, _ in if case .string = value { value } else { .string(value.text) } },
         NativeFunction("to_debug", .any) { value, _, _ in .string(value.debugText) },
         NativeFunction("name", .function, isProperty: true) { value, _, _ in
             guard case .function(let pointer) = value else { return .unit }
@@ -24,18 +24,20 @@ extension NativeFunctions {
             return value
         },
         NativeFunction("sleep", .number) { value, _, call in
-            if value.double > 0, value.double.isFinite { call.run.environment.sleep(.seconds(min(value.double, 1e9))) }
+            guard value.double > 0, value.double.isFinite else { return .unit }
+            let duration = Duration.seconds(min(value.double, 1e9))
+            // A sleep that would end after the time limit fails at once.
+            if call.run.budget.allows(wait: duration) { call.run.environment.sleep(duration) }
             return .unit
         },
         NativeFunction("elapsed", .timestamp, isProperty: true) { value, _, call in
             guard case .timestamp(let start) = value else { return .unit }
             let now = call.run.environment.now()
             guard now >= start else { throw call.fail(.arithmetic, "Time-stamp is later than now") }
-            return .float(Double(now - start) / 1e9)
+            return .float(Double(UInt64(bitPattern: now &- start)) / 1e9)
         },
         NativeFunction("parse_json", .string) { text, _, call in
-            let program = try ScriptProgram.parse(json: text.string, call)
-            let value = try program.evaluate(in: call.frame)
+            let value = try JSONTextParser.parse(text.string, call.run, call.position)
             guard case .map = value else {
                 throw call.run.fail(
                     .mismatchedResult, "Output type incorrect: \(value.typeName) (expecting map)", call.position,

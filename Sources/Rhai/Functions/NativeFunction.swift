@@ -79,6 +79,19 @@ struct NativeFunction: Sendable {
         self.body = body
     }
 
+    /// Calls the body, and accounts for what it did to its first argument, also when it fails halfway.
+    func apply(to subject: inout ScriptValue, _ arguments: [ScriptValue], _ call: NativeCall) throws -> ScriptValue {
+        guard changes else { return try body(&subject, arguments, call) }
+        defer {
+            if others.contains(.callable) {
+                call.run.budget.recount(&subject)
+            } else {
+                call.run.budget.update(&subject, holding: arguments.reduce(0) { max($0, $1.depth) })
+            }
+        }
+        return try body(&subject, arguments, call)
+    }
+
     func takes(_ subject: ScriptKinds, _ arguments: [ScriptValue]) -> Bool {
         guard others.count == arguments.count, self.subject.contains(subject) else { return false }
         for (kinds, argument) in zip(others, arguments) where !kinds.contains(ScriptKinds(argument)) { return false }
@@ -124,30 +137,30 @@ func offset(_ index: Int64, in count: Int) -> Int? {
 }
 
 extension ScriptValue {
-    /// Lends an array out to be changed where it lies.
+    /// Lends an array out to be changed where it lies. The caller updates its receipt afterwards.
     mutating func changeArray<Result, Fault: Error>(_ body: (inout [ScriptValue]) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .array(var items) = self else { return nil }
+        guard case .array(var items, let receipt) = self else { return nil }
         self = .unit
-        defer { self = .array(items) }
+        defer { self = .array(items, receipt) }
         return try body(&items)
     }
 
     mutating func changeMap<Result, Fault: Error>(_ body: (inout ScriptMap) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .map(var map) = self else { return nil }
+        guard case .map(var map, let receipt) = self else { return nil }
         self = .unit
-        defer { self = .map(map) }
+        defer { self = .map(map, receipt) }
         return try body(&map)
     }
 
     mutating func changeBlob<Result, Fault: Error>(_ body: (inout [UInt8]) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .blob(var bytes) = self else { return nil }
+        guard case .blob(var bytes, _) = self else { return nil }
         self = .unit
         defer { self = .blob(bytes) }
         return try body(&bytes)
     }
 
     mutating func changeText<Result, Fault: Error>(_ body: (inout String) throws(Fault) -> Result) throws(Fault) -> Result? {
-        guard case .string(var text) = self else { return nil }
+        guard case .string(var text, _) = self else { return nil }
         self = .unit
         defer { self = .string(text) }
         return try body(&text)
@@ -157,10 +170,10 @@ extension ScriptValue {
     var integer: Int64 { if case .int(let value) = self { value } else { 0 } }
     var double: Double { if case .float(let value) = self { value } else { Double(integer) } }
     var truth: Bool { if case .bool(let value) = self { value } else { false } }
-    var string: String { if case .string(let value) = self { value } else { text } }
-    var items: [ScriptValue] { if case .array(let items) = self { items } else { [] } }
-    var bytes: [UInt8] { if case .blob(let bytes) = self { bytes } else { [] } }
-    var object: ScriptMap { if case .map(let map) = self { map } else { ScriptMap() } }
+    var string: String { if case .string(let value, _) = self { value } else { text } }
+    var items: [ScriptValue] { if case .array(let items, _) = self { items } else { [] } }
+    var bytes: [UInt8] { if case .blob(let bytes, _) = self { bytes } else { [] } }
+    var object: ScriptMap { if case .map(let map, _) = self { map } else { ScriptMap() } }
     /// A range as a start and a length; a number as a start that reaches to the end.
     var slice: (start: Int64, length: Int64) { if case .range(let range) = self { range.slice } else { (integer, .max) } }
 }

@@ -50,10 +50,7 @@ enum ScriptOperator: String {
         case (.shared(let left), _): return try apply(left.value, right, run, position)
         case (_, .shared(let right)): return try apply(left, right.value, run, position)
         default:
-            if let result = others(left, right) {
-                if self == .add { try run.check(result, position) }
-                return result
-            }
+            if let result = others(left, right) { return isComparison ? result : try run.admitted(result, position) }
         }
         throw run.functionNotFound("\(rawValue) (\(left.signatureName), \(right.signatureName))", position)
     }
@@ -158,29 +155,29 @@ enum ScriptOperator: String {
         switch (left, right) {
         case (.int(let start), .unit) where self == .range || self == .closedRange:
             return .range(ScriptRange(start: start, end: .max, isClosed: self == .closedRange))
-        case (.string(let left), .string(let right)): return texts(left, right)
-        case (.string(let left), .character(let right)): return texts(left, String(Character(right)))
-        case (.character(let left), .string(let right)): return self == .subtract ? nil : texts(String(Character(left)), right)
+        case (.string(let left, _), .string(let right, _)): return texts(left, right)
+        case (.string(let left, _), .character(let right)): return texts(left, String(Character(right)))
+        case (.character(let left), .string(let right, _)): return self == .subtract ? nil : texts(String(Character(left)), right)
         case (.character(let left), .character(let right)):
             return self == .subtract ? nil : texts(String(Character(left)), String(Character(right)))
-        case (.array(let left), .array(let right)):
+        case (.array(let left, _), .array(let right, _)):
             if self == .add { return .array(left + right) }
             return equality(ScriptValue.areEqual(.array(left), .array(right)))
-        case (.map(var left), .map(let right)):
+        case (.map(var left, _), .map(let right, _)):
             if self == .add {
                 left.merge(right)
                 return .map(left)
             }
             return equality(ScriptValue.areEqual(.map(left), .map(right)))
-        case (.blob(let left), .blob(let right)): return self == .add ? .blob(left + right) : equality(left == right)
-        case (.blob(let left), .character(let right)) where self == .add: return .blob(left + Array(String(Character(right)).utf8))
+        case (.blob(let left, _), .blob(let right, _)): return self == .add ? .blob(left + right) : equality(left == right)
+        case (.blob(let left, _), .character(let right)) where self == .add: return .blob(left + Array(String(Character(right)).utf8))
         case (.unit, .unit): return self == .equal ? .bool(true) : comparison(false)
         case (.range(let left), .range(let right)) where left.isClosed == right.isClosed: return equality(left == right)
         case (.timestamp(let left), _): return time(left, right)
-        case (.string(let left), .blob(let bytes)) where self == .add: return .string(left + String(decoding: bytes, as: UTF8.self))
-        case (.blob(let bytes), .string(let right)) where self == .add: return .string(String(decoding: bytes, as: UTF8.self) + right)
-        case (.string(let left), _) where self == .add: return .string(left + right.text)
-        case (_, .string(let right)) where self == .add: return .string(left.text + right)
+        case (.string(let left, _), .blob(let bytes, _)) where self == .add: return .string(left + String(decoding: bytes, as: UTF8.self))
+        case (.blob(let bytes, _), .string(let right, _)) where self == .add: return .string(String(decoding: bytes, as: UTF8.self) + right)
+        case (.string(let left, _), _) where self == .add: return .string(left + right.text)
+        case (_, .string(let right, _)) where self == .add: return .string(left.text + right)
         default:
             // Things of different types are never equal, and neither comes first. Numbers that only a blob gives are compared with none.
             guard left.typeName != right.typeName, !(left.isNumber && right.isNumber) else { return nil }
@@ -223,7 +220,7 @@ enum ScriptOperator: String {
             return ScriptOperator.ordering(self, left, right)
         case .int(let seconds): nanoseconds = seconds.multipliedReportingOverflow(by: 1_000_000_000).partialValue
         case .float(let seconds): nanoseconds = seconds.magnitude < 9e9 ? Int64(seconds * 1e9) : 0
-        case .string(let right) where self == .add: return .string("<timestamp>" + right)
+        case .string(let right, _) where self == .add: return .string("<timestamp>" + right)
         default: return self == .notEqual ? .bool(true) : comparison(false)
         }
         return self == .add ? .timestamp(left &+ nanoseconds) : self == .subtract ? .timestamp(left &- nanoseconds) : nil
@@ -245,15 +242,17 @@ enum ScriptOperator: String {
 extension ScriptValue {
     /// Deep, and by value: 1 equals 1.0. Nil when the type knows no equality.
     static func areEqual(_ left: ScriptValue, _ right: ScriptValue) -> Bool? {
+        // Copies share their storage, so comparing small values can take any time.
+        guard left.receipt?.budget.allowsWork() ?? true else { return false }
         switch (left, right) {
-        case (.array(let left), .array(let right)):
+        case (.array(let left, _), .array(let right, _)):
             guard left.count == right.count else { return false }
             for (left, right) in zip(left, right) {
                 guard let equal = areEqual(left, right) else { return nil }
                 if !equal { return false }
             }
             return true
-        case (.map(let left), .map(let right)):
+        case (.map(let left, _), .map(let right, _)):
             guard left.count == right.count else { return false }
             for (key, value) in left.values {
                 guard let other = right.values[key] else { return false }

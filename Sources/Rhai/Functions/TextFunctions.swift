@@ -32,10 +32,13 @@ extension NativeFunctions {
         NativeFunction("min", .string, [.string]) { text, others, _ in others[0].string.precedes(text.string) ? others[0] : text },
         NativeFunction("max", .character, [.character]) { value, others, _ in value.text.precedes(others[0].text) ? others[0] : value },
         NativeFunction("min", .character, [.character]) { value, others, _ in others[0].text.precedes(value.text) ? others[0] : value },
-        NativeFunction("to_chars", .string) { text, _, _ in .array(text.string.unicodeScalars.map { .character($0) }) },
+        NativeFunction("to_chars", .string) { text, _, call in
+            try call.run.reserve(items: text.string.unicodeScalars.count, call.position)
+            return .array(text.string.unicodeScalars.map { .character($0) })
+        },
         NativeFunction("to_blob", .string) { text, _, _ in .blob(Array(text.string.utf8)) },
         NativeFunction("append", .string, [.any], changes: true) { text, others, _ in
-            let addition = if case .blob(let bytes) = others[0] { String(decoding: bytes, as: UTF8.self) } else { others[0].text }
+            let addition = if case .blob(let bytes, _) = others[0] { String(decoding: bytes, as: UTF8.self) } else { others[0].text }
             _ = text.changeText { (text: inout String) in text += addition }
             return .unit
         },
@@ -62,8 +65,8 @@ extension NativeFunctions {
             text = .string(text.string.replacing(others[0].text, with: ""))
             return .unit
         },
-        NativeFunction("replace", .string, [.text, .text], changes: true) { text, others, _ in
-            text = .string(text.string.replacing(others[0].text, with: others[1].text))
+        NativeFunction("replace", .string, [.text, .text], changes: true) { text, others, call in
+            text = .string(text.string.replacing(others[0].text, with: others[1].text, call.run.budget))
             return .unit
         },
         NativeFunction("truncate", .string, [.int], changes: true) { text, others, _ in
@@ -74,8 +77,8 @@ extension NativeFunctions {
             let padding = Array(others[1].text.unicodeScalars)
             let missing = max(0, others[0].integer) - Int64(text.string.unicodeScalars.count)
             guard missing > 0, !padding.isEmpty else { return .unit }
-            let limit = call.run.limits.stringSize
-            guard limit == 0 || others[0].integer <= Int64(limit) else { throw call.run.tooLarge("Length of string") }
+            try call.run.check(text: Int(others[0].integer), call.position)
+            try call.run.reserve(Int(missing), times: (others[1].text.utf8.count + padding.count - 1) / padding.count, call.position)
             try call.run.step(call.position, Int(clamping: missing / 64))
             _ = text.changeText { (text: inout String) in
                 for index in 0..<Int(missing) { text.unicodeScalars.append(padding[index % padding.count]) }
@@ -121,9 +124,11 @@ extension NativeFunctions {
         NativeFunction("index_of", .string, [.text, .int]) { text, others, _ in
             .int(index(of: others[0].text, in: text.string, from: others[1].integer))
         },
-        NativeFunction("split", .string) { text, _, _ in
+        NativeFunction("split", .string) { text, _, call in
             if text.string.isEmpty { return .array([text]) }
-            return .array(text.string.unicodeScalars.split { $0.properties.isWhitespace }.map { .string(String($0)) })
+            let words = text.string.unicodeScalars.split(maxSplits: call.run.itemRoom + 1) { $0.properties.isWhitespace }
+            try call.run.reserve(items: words.count, call.position)
+            return .array(words.map { .string(String($0)) })
         },
         NativeFunction("split", .string, [.int]) { text, others, _ in
             let characters = Array(text.string.unicodeScalars)
@@ -134,26 +139,36 @@ extension NativeFunctions {
                 : index.magnitude > UInt64(characters.count) ? 0 : characters.count - Int(index.magnitude)
             return .array([characters[..<cut], characters[cut...]].map { .string(String(String.UnicodeScalarView($0))) })
         },
-        NativeFunction("split", .string, [.text]) { text, others, _ in .array(pieces(text.string, others[0].text, .max)) },
-        NativeFunction("split", .string, [.text, .int]) { text, others, _ in
-            .array(pieces(text.string, others[0].text, others[1].integer))
+        NativeFunction("split", .string, [.text]) { text, others, call in .array(try pieces(text.string, others[0].text, .max, call)) },
+        NativeFunction("split", .string, [.text, .int]) { text, others, call in
+            .array(try pieces(text.string, others[0].text, others[1].integer, call))
         },
-        NativeFunction("split_rev", .string, [.text]) { text, others, _ in .array(pieces(text.string, others[0].text, .max).reversed()) },
-        NativeFunction("split_rev", .string, [.text, .int]) { text, others, _ in
-            let places = text.string.occurrences(of: others[0].text).suffix(Int(clamping: max(0, others[1].integer - 1)))
-            return .array(text.string.pieces(between: Array(places)).reversed().map { .string($0) })
+        NativeFunction("split_rev", .string, [.text]) { text, others, call in
+            .array(try pieces(text.string, others[0].text, .max, call).reversed())
         },
-        NativeFunction("chars", .string, isProperty: true) { text, _, _ in .sequence(.characters(Array(text.string.unicodeScalars))) },
+        NativeFunction("split_rev", .string, [.text, .int]) { text, others, call in
+            var count = 0
+            text.string.findOccurrences(of: others[0].text) { _ in
+                count += 1
+                return true
+            }
+            let wanted = min(count, Int(max(1, others[1].integer) - 1))
+            try call.run.reserve(items: wanted + 1, call.position)
+            let places = text.string.occurrences(of: others[0].text, skipping: count - wanted)
+            return .array(text.string.pieces(between: places).reversed().map { .string($0) })
+        },
+        NativeFunction("chars", .string, isProperty: true) { text, _, _ in .sequence(.characters(text.string), text.receipt) },
         NativeFunction("chars", .string, [[.int, .range]]) { text, others, _ in
-            .sequence(.characters(Array(text.string.part(start: others[0].slice.start, length: others[0].slice.length).unicodeScalars)))
+            .sequence(.characters(text.string.part(start: others[0].slice.start, length: others[0].slice.length)))
         },
         NativeFunction("chars", .string, [.int, .int]) { text, others, _ in
-            .sequence(.characters(Array(text.string.part(start: others[0].integer, length: others[1].integer).unicodeScalars)))
+            .sequence(.characters(text.string.part(start: others[0].integer, length: others[1].integer)))
         },
     ]
 
-    private static func pieces(_ text: String, _ separator: String, _ most: Int64) -> [ScriptValue] {
-        let places = text.isEmpty ? [] : text.occurrences(of: separator, limit: Int(clamping: max(0, most - 1)))
+    private static func pieces(_ text: String, _ separator: String, _ most: Int64, _ call: NativeCall) throws(Stop) -> [ScriptValue] {
+        let places = text.isEmpty ? [] : text.occurrences(of: separator, limit: min(Int(max(1, most) - 1), call.run.itemRoom))
+        try call.run.reserve(items: places.count + 1, call.position)
         return text.pieces(between: places).map { .string($0) }
     }
 

@@ -1,35 +1,61 @@
 /// Searching texts byte by byte: code points count, not what looks alike.
 extension String {
-    /// Where a text occurs in this one, as offsets of bytes, without overlaps. An empty text occurs between all characters.
-    func occurrences(of pattern: String, limit: Int = .max, from start: Int = 0) -> [Range<Int>] {
+    /// Reports where a text occurs in this one, as offsets of bytes, without overlaps, until `found` returns false. An empty text occurs
+    /// between all characters. Both texts may come from rows, so the time is linear (Knuth, Morris and Pratt).
+    func findOccurrences(of pattern: String, from start: Int = 0, _ found: (Range<Int>) -> Bool) {
+        guard pattern.utf8.count <= utf8.count else { return }
         let text = Array(utf8)
         let pattern = Array(pattern.utf8)
-        var found: [Range<Int>] = []
-        guard limit > 0 else { return found }
-        guard let first = pattern.first else {
+        guard !pattern.isEmpty else {
             for index in start...text.count where index == text.count || text[index] & 0xc0 != 0x80 {
-                found.append(index..<index)
-                if found.count == limit { break }
+                guard found(index..<index) else { return }
             }
-            return found
+            return
         }
-        var index = start
-        while index + pattern.count <= text.count {
-            if text[index] == first, text[index..<(index + pattern.count)].elementsEqual(pattern) {
-                found.append(index..<(index + pattern.count))
-                if found.count == limit { break }
-                index += pattern.count
-            } else {
-                index += 1
-            }
+        // For each prefix of the pattern, the length of the longest shorter prefix that it ends with.
+        var borders = [UInt32](repeating: 0, count: pattern.count)
+        var matched = 0
+        func advance(_ byte: UInt8) {
+            while matched > 0, pattern[matched] != byte { matched = Int(borders[matched - 1]) }
+            if pattern[matched] == byte { matched += 1 }
         }
-        return found
+        for index in 1..<pattern.count {
+            advance(pattern[index])
+            borders[index] = UInt32(clamping: matched)
+        }
+        matched = 0
+        for index in start..<text.count {
+            advance(text[index])
+            guard matched == pattern.count else { continue }
+            guard found((index + 1 - matched)..<(index + 1)) else { return }
+            matched = 0
+        }
     }
 
-    func replacing(_ pattern: String, with replacement: String) -> String {
-        let places = occurrences(of: pattern)
-        guard !places.isEmpty else { return self }
-        return pieces(between: places).joined(separator: replacement)
+    func occurrences(of pattern: String, limit: Int = .max, from start: Int = 0, skipping: Int = 0) -> [Range<Int>] {
+        var places: [Range<Int>] = []
+        var skipped = 0
+        guard limit > 0 else { return places }
+        findOccurrences(of: pattern, from: start) { place in
+            if skipped < skipping { skipped += 1 } else { places.append(place) }
+            return places.count < limit
+        }
+        return places
+    }
+
+    /// - Parameter budget: stops a result that grows too long.
+    func replacing(_ pattern: String, with replacement: String, _ budget: ScriptBudget? = nil) -> String {
+        let text = Array(utf8)
+        var result: [UInt8] = []
+        var start = 0
+        findOccurrences(of: pattern) { place in
+            result += text[start..<place.lowerBound]
+            result += replacement.utf8
+            start = place.upperBound
+            return budget?.allows(text: result.count) ?? true
+        }
+        result += text[start...]
+        return String(decoding: result, as: UTF8.self)
     }
 
     /// What lies between places of this text.

@@ -13,21 +13,24 @@ struct Assignment {
             switch place {
             case .array:
                 _ = try place.changeArray { (items: inout [ScriptValue]) throws(Stop) in
-                    if case .array(let more) = new { items += more } else { items.append(new) }
+                    if case .array(let more, _) = new { items += more } else { items.append(new) }
                 }
+                run.budget.update(&place, holding: new.depth)
                 return try run.check(place, position)
             case .string:
-                let addition = if case .blob(let bytes) = new { String(decoding: bytes, as: UTF8.self) } else { new.text }
+                let addition = if case .blob(let bytes, _) = new { String(decoding: bytes, as: UTF8.self) } else { new.text }
                 _ = try place.changeText { (text: inout String) throws(Stop) in text += addition }
+                run.budget.admit(&place)
                 return try run.check(place, position)
-            case .blob(var bytes):
+            case .blob(var bytes, _):
                 switch new {
                 case .int(let value): bytes.append(UInt8(truncatingIfNeeded: value))
                 case .character, .string: bytes += Array(new.text.utf8)
-                case .blob(let more): bytes += more
+                case .blob(let more, _): bytes += more
                 default: throw run.functionNotFound("+ (blob, \(new.signatureName))", position)
                 }
                 place = .blob(bytes)
+                run.budget.admit(&place)
                 return try run.check(place, position)
             default: break
             }
@@ -117,10 +120,12 @@ final class DeclarationNode: ScriptNode {
 
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let limit = frame.run.limits.variables
-        if limit > 0, ordinal >= limit { throw frame.run.fail(.tooManyVariables, "Too many variables defined", position) }
+        if limit > 0, ordinal >= limit {
+            throw frame.run.fail(.tooManyVariables, "Too many variables defined", limit: \.variables, position)
+        }
         let value = try initial?.value(frame) ?? .unit
         if let slot { frame.slots[slot] = value } else { frame.named?.set(name, value, isConstant: isConstant) }
-        if isConstant, isGlobal, !frame.module.functions.isEmpty { frame.module.constants[name] = value }
+        if isConstant, isGlobal, !frame.module.functions.isEmpty { frame.module.constants[name] = frame.run.capture(value) }
         if isExported, let slot { frame.exported.append((name, slot)) }
         return .unit
     }
@@ -142,7 +147,7 @@ final class ExportNode: ScriptNode {
         if let local = variable as? LocalNode {
             frame.exported.append((alias, local.slot))
         } else {
-            frame.module.exports[alias] = try variable.value(frame)
+            frame.module.exports[alias] = frame.run.capture(try variable.value(frame))
         }
         return .unit
     }
@@ -163,17 +168,19 @@ final class ImportNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let run = frame.run
         if run.limits.modules > 0, run.modulesLoaded >= run.limits.modules {
-            throw run.fail(.tooManyModules, "Too many modules imported", position)
+            throw run.fail(.tooManyModules, "Too many modules imported", limit: \.modules, position)
         }
         let value = try path.value(frame)
-        guard case .string(let path) = value else { throw run.mismatch(value.typeName, "string", self.path.position) }
+        guard case .string(let path, _) = value else { throw run.mismatch(value.typeName, "string", self.path.position) }
         guard !run.loading.contains(path), let source = run.environment.source(path) else {
             throw run.fail(.moduleNotFound, "Module not found: \(path)", self.path.start, details: [("module", .text(path))])
         }
         run.loading.append(path)
         defer { run.loading.removeLast() }
         run.modulesLoaded += 1
+        let receipt = try run.receipt(forSource: source, position)
         let module = try ScriptProgram.load(source, named: path, run)
+        module.receipt = receipt
         // What the script itself imports, its functions know as well.
         if frame.isOutermost { frame.module.imports.append((name ?? "", module)) } else { frame.imports.append((name ?? "", module)) }
         return .unit

@@ -99,23 +99,27 @@ final class KeywordNode: ScriptNode {
         case ("is_shared", 1):
             guard let local = arguments[0] as? LocalNode, case .shared = frame.slots[local.slot] else { return .bool(false) }
             return .bool(true)
-        case ("Fn", 1): return try pointer(values[0], frame)
+        case ("Fn", 1): return try frame.run.admitted(try pointer(values[0], frame), position)
         case ("call", 1...):
             guard case .function(let pointer) = values[0] else { throw frame.run.mismatch(values[0].typeName, "Fn", arguments[0].start) }
             var this: ScriptValue?
             return try frame.call(pointer, Array(values.dropFirst()), this: &this, position)
         case ("curry", 2...):
             guard case .function(let pointer) = values[0] else { throw frame.run.mismatch(values[0].typeName, "Fn", arguments[0].start) }
-            return .function(pointer.curry(Array(values.dropFirst())))
+            return try frame.run.admitted(.function(pointer.curry(Array(values.dropFirst()))), position)
         case ("is_def_var", 1):
             let wanted = try text(values[0], 0, frame)
             return .bool(visible.contains { $0.name == wanted } || frame.named?.find(wanted) != nil)
         case ("is_def_fn", 2), ("is_def_fn", 3): return try isDefined(values, frame)
         case ("print", 0...1):
-            frame.run.environment.print(values.first?.text ?? "")
+            let text = values.first?.text ?? ""
+            try frame.run.checkBudget(position)
+            frame.run.environment.print(text)
             return .unit
         case ("debug", 0...1):
-            frame.run.environment.debug(values.first?.debugText ?? "", position)
+            let text = values.first?.debugText ?? ""
+            try frame.run.checkBudget(position)
+            frame.run.environment.debug(text, position)
             return .unit
         case ("exit", 0...1):
             frame.run.carried = values.first ?? .unit
@@ -126,7 +130,7 @@ final class KeywordNode: ScriptNode {
     }
 
     private func text(_ value: ScriptValue, _ index: Int, _ frame: Frame) throws(Stop) -> String {
-        guard case .string(let text) = value else { throw frame.run.mismatch(value.typeName, "string", arguments[index].start) }
+        guard case .string(let text, _) = value else { throw frame.run.mismatch(value.typeName, "string", arguments[index].start) }
         return text
     }
 
@@ -153,6 +157,8 @@ final class KeywordNode: ScriptNode {
     private func evaluate(_ text: String, _ frame: Frame) throws(Stop) -> ScriptValue {
         let scope = try ScriptScope(visible, frame)
         let count = scope.count
+        let receipt = try frame.run.receipt(forSource: text, position)
+        defer { withExtendedLifetime(receipt) {} }
         do throws(Stop) {
             let program = try ScriptProgram.parse(evaluated: text, frame)
             let value = try program.evaluate(in: frame, named: scope)
@@ -167,7 +173,7 @@ final class KeywordNode: ScriptNode {
             frame.named = outer
             return value
         } catch .failure {
-            frame.run.failure.calls.append(ScriptError.Call(function: "eval", source: "", position: arguments[0].start))
+            frame.run.failure.note(ScriptError.Call(function: "eval", source: "", position: arguments[0].start))
             throw .failure
         }
     }

@@ -66,6 +66,7 @@ final class ChainNode: ScriptNode {
     ) throws(Stop) -> ScriptValue {
         guard index < steps.count else { return value }
         let step = steps[index]
+        try frame.run.descend(step.position)
         if step.isOptional, value.isUnit { return .unit }
         if case .method(let name, let nodes) = step.kind {
             if name == "call", let first = nodes.first, ScriptKinds(value) != .function, ScriptKinds(arguments[index][0]) != .function {
@@ -86,7 +87,7 @@ final class ChainNode: ScriptNode {
         _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
     ) throws(Stop) -> ScriptValue {
         if case .property(let name) = step.kind {
-            guard case .map(let map) = value else {
+            guard case .map(let map, _) = value else {
                 var found = try property(name, of: value, step, frame)
                 return try body(&found)
             }
@@ -94,11 +95,11 @@ final class ChainNode: ScriptNode {
                 var found = map[name] ?? .unit
                 return try body(&found)
             }
-            return try change(name, of: &value, body)
+            return try change(name, of: &value, frame.run, body)
         }
         let index = argument!
         switch (value, index) {
-        case (.array(let items), .int(let index)):
+        case (.array(let items, _), .int(let index)):
             guard let place = offset(index, in: items.count) else {
                 throw frame.run.outOfBounds(.arrayBounds, index, items.count, step.position)
             }
@@ -106,14 +107,14 @@ final class ChainNode: ScriptNode {
                 var found = items[place]
                 return try body(&found)
             }
-            return try value.changeArray { (items: inout [ScriptValue]) throws(Stop) -> ScriptValue in try body(&items[place]) } ?? .unit
-        case (.map(let map), .string(let key)):
+            return try change(place, of: &value, frame.run, body)
+        case (.map(let map, _), .string(let key, _)):
             if reads {
                 var found = map[key] ?? .unit
                 return try body(&found)
             }
-            return try change(key, of: &value, body)
-        case (.object(let object), .string(let name)):
+            return try change(key, of: &value, frame.run, body)
+        case (.object(let object, _), .string(let name, _)):
             guard var found = try property(name, of: object, step.sign, frame) else { break }
             return try body(&found)
         default: break
@@ -126,11 +127,27 @@ final class ChainNode: ScriptNode {
     }
 
     private func change(
-        _ key: String, of value: inout ScriptValue, _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
+        _ place: Int, of value: inout ScriptValue, _ run: Run, _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
+    ) throws(Stop) -> ScriptValue {
+        var depth = 0
+        defer { run.budget.update(&value, holding: depth) }
+        return try value.changeArray { (items: inout [ScriptValue]) throws(Stop) -> ScriptValue in
+            defer { depth = items[place].depth }
+            return try body(&items[place])
+        } ?? .unit
+    }
+
+    private func change(
+        _ key: String, of value: inout ScriptValue, _ run: Run, _ body: (inout ScriptValue) throws(Stop) -> ScriptValue
     ) throws(Stop) -> ScriptValue {
         var result = ScriptValue.unit
+        var depth = 0
+        defer { run.budget.update(&value, holding: depth) }
         let isThere = try value.changeMap { (map: inout ScriptMap) throws(Stop) -> Bool in
-            try map.change(key) { (inner: inout ScriptValue) throws(Stop) in result = try body(&inner) }
+            try map.change(key) { (inner: inout ScriptValue) throws(Stop) in
+                defer { depth = inner.depth }
+                result = try body(&inner)
+            }
         }
         if isThere == true { return result }
         var missing = ScriptValue.unit
@@ -140,15 +157,18 @@ final class ChainNode: ScriptNode {
     private func property(_ name: String, of object: any ScriptObject, _ position: ScriptPosition, _ frame: Frame) throws(Stop)
         -> ScriptValue?
     {
+        let found: ScriptValue?
         do {
-            return try object.property(name)
+            found = try object.property(name)
         } catch {
             throw frame.run.fail(error, position)
         }
+        guard let found else { return nil }
+        return try frame.run.admitted(found, position)
     }
 
     private func property(_ name: String, of value: ScriptValue, _ step: Step, _ frame: Frame) throws(Stop) -> ScriptValue {
-        if case .object(let object) = value, let found = try property(name, of: object, step.sign, frame) { return found }
+        if case .object(let object, _) = value, let found = try property(name, of: object, step.sign, frame) { return found }
         if let function = NativeFunctions.property(name, value) {
             var value = value
             do {
@@ -176,6 +196,7 @@ final class ChainNode: ScriptNode {
         _ arguments: [[ScriptValue]], _ frame: Frame
     ) throws(Stop) {
         let step = steps[index]
+        try frame.run.descend(step.position)
         if step.isOptional, value.isUnit { return }
         let argument = arguments.isEmpty ? nil : arguments[index].first
         guard index + 1 == steps.count else {
@@ -190,14 +211,17 @@ final class ChainNode: ScriptNode {
             try operation.apply(new, to: &place, frame.run)
         }
         let key: String? =
-            if case .property(let name) = step.kind { name } else if case .string(let name)? = argument { name } else { nil }
+            if case .property(let name) = step.kind { name } else if case .string(let name, _)? = argument { name } else { nil }
         if case .map = value, let key {
+            var depth = 0
             _ = try value.changeMap { (map: inout ScriptMap) throws(Stop) in
                 var place = map[key] ?? .unit
                 if operation.operation != nil { map[key] = .unit }
                 try replace(&place)
                 map[key] = place
+                depth = place.depth
             }
+            frame.run.budget.update(&value, holding: depth)
             return try frame.run.check(value, operation.position)
         }
         if case .property(let name) = step.kind {
@@ -205,11 +229,14 @@ final class ChainNode: ScriptNode {
                 "No writable property '\(name)' - a setter is not registered for type '\(value.typeName)' to handle '\(new.typeName)'"
             throw frame.run.fail(.property, text, step.position, details: [("property", .text(text))])
         }
-        if case .array(let items) = value, case .int(let index)? = argument {
+        if case .array(let items, _) = value, case .int(let index)? = argument {
             guard let place = offset(index, in: items.count) else {
                 throw frame.run.outOfBounds(.arrayBounds, index, items.count, step.position)
             }
-            _ = try value.changeArray { (items: inout [ScriptValue]) throws(Stop) in try replace(&items[place]) }
+            _ = try change(place, of: &value, frame.run) { (item: inout ScriptValue) throws(Stop) -> ScriptValue in
+                try replace(&item)
+                return .unit
+            }
             return
         }
         var element = try Element(of: value, argument!, frame.run, step)

@@ -14,16 +14,17 @@ struct Element {
 
     init(of whole: ScriptValue, _ index: ScriptValue, _ run: Run, _ step: ChainNode.Step) throws(Stop) {
         switch (whole, index) {
-        case (.string(let text), .int(let index)):
+        case (.string(let text, _), .int(let index)):
             let characters = Array(text.unicodeScalars)
             guard let place = offset(index, in: characters.count) else {
                 throw run.outOfBounds(.stringBounds, index, characters.count, step.position)
             }
             self.init(.character, .character(characters[place]), place..<(place + 1))
-        case (.string(let text), .range(let range)):
+        case (.string(let text, _), .range(let range)):
             let part = Element.clip(range, text.unicodeScalars.count)
-            self.init(.slice, .string(text.part(start: Int64(part.lowerBound), length: Int64(part.count))), part)
-        case (.blob(let bytes), .int(let index)):
+            let slice = text.part(start: Int64(part.lowerBound), length: Int64(part.count))
+            self.init(.slice, try run.admitted(.string(slice), step.position), part)
+        case (.blob(let bytes, _), .int(let index)):
             guard let place = offset(index, in: bytes.count) else {
                 throw run.outOfBounds(.arrayBounds, index, bytes.count, step.position)
             }
@@ -63,7 +64,7 @@ struct Element {
     func isChanged(from before: ScriptValue) -> Bool {
         switch (before, value) {
         case (.character(let old), .character(let new)): old != new
-        case (.string(let old), .string(let new)): !old.hasSameBytes(as: new)
+        case (.string(let old, _), .string(let new, _)): !old.hasSameBytes(as: new)
         case (.int(let old), .int(let new)): old != new
         case (.bool(let old), .bool(let new)): old != new
         default: true
@@ -73,17 +74,17 @@ struct Element {
     /// Puts the element back into what it is from. Only a value of the same kind fits.
     func store(in whole: inout ScriptValue, _ run: Run, _ position: ScriptPosition) throws(Stop) {
         switch (kind, whole, value) {
-        case (.character, .string(let text), .character(let new)):
+        case (.character, .string(let text, _), .character(let new)):
             var characters = Array(text.unicodeScalars)
             characters[part.lowerBound] = new
-            whole = .string(String(String.UnicodeScalarView(characters)))
-        case (.slice, .string(let text), _):
+            whole = try run.admitted(.string(String(String.UnicodeScalarView(characters))), position)
+        case (.slice, .string(let text, _), _):
             var characters = Array(text.unicodeScalars)
             characters.replaceSubrange(part, with: Array(value.text.unicodeScalars))
-            whole = .string(String(String.UnicodeScalarView(characters)))
-        case (.byte, .blob(var bytes), .int(let new)):
+            whole = try run.admitted(.string(String(String.UnicodeScalarView(characters))), position)
+        case (.byte, .blob(var bytes, _), .int(let new)):
             bytes[part.lowerBound] = UInt8(truncatingIfNeeded: new)
-            whole = .blob(bytes)
+            whole = try run.admitted(.blob(bytes), position)
         case (.bit, .int(let number), .bool(let isSet)):
             let bit = Int64(1) << Int64(part.lowerBound)
             whole = .int(isSet ? number | bit : number & ~bit)

@@ -108,7 +108,7 @@ final class ForNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let run = frame.run
         if run.limits.variables > 0, ordinal >= run.limits.variables {
-            throw run.fail(.tooManyVariables, "Too many variables defined", position)
+            throw run.fail(.tooManyVariables, "Too many variables defined", limit: \.variables, position)
         }
         let value = try items.value(frame)
         guard var iterator = try begin(value, run) else { throw run.fail(.notIterable, "For loop expects iterable type", items.start) }
@@ -116,7 +116,7 @@ final class ForNode: ScriptNode {
         if let counter { frame.slots[counter] = .int(0) }
         var turn: Int64 = 0
         while let item = try next(&iterator, run) {
-            set(frame, slot, item)
+            set(frame, slot, item.isObject ? try run.admitted(item, position) : item)
             if let counter { set(frame, counter, .int(turn)) }
             turn += 1
             try run.step(body.position)
@@ -201,7 +201,7 @@ final class TryNode: ScriptNode {
             return .unit
         } catch .failure where run.failure.isCatchable {
             let (failure, thrown) = (run.failure, run.carried)
-            if let slot { frame.slots[slot] = failure.cause == .runtime ? thrown : .map(failure.fields) }
+            if let slot { frame.slots[slot] = failure.cause == .runtime ? thrown : try run.admitted(.map(failure.fields), position) }
             do {
                 _ = try handler.value(frame)
                 return .unit
@@ -219,7 +219,7 @@ final class TryNode: ScriptNode {
 
 extension ScriptError {
     /// What cannot be caught: limits, and text that was no script when it was read with this one.
-    var isCatchable: Bool { !cause.isFinal || (cause == .parsing && !calls.isEmpty) }
+    var isCatchable: Bool { !cause.isFinal || isAboutData || (cause == .parsing && !calls.isEmpty) }
 
     /// The error as `catch` sees it.
     var fields: ScriptMap {

@@ -102,7 +102,9 @@ final class CoalesceNode: ScriptNode {
         for operand in operands {
             value = try operand.value(frame)
             if value.isUnit { continue }
-            if operand !== operands.last, case .object(let object) = value.flat, object.isMissing { frame.remark(value, .unit, position) }
+            if operand !== operands.last, case .object(let object, _) = value.flat, object.isMissing {
+                frame.remark(value, .unit, position)
+            }
             break
         }
         return value

@@ -109,7 +109,7 @@ final class NamedNode: PlaceNode {
 
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         if let function = frame.module.functionNames[name] {
-            return .function(FunctionPointer(name: name, function: function, module: frame.module))
+            return try frame.run.admitted(.function(FunctionPointer(name: name, function: function, module: frame.module)), position)
         }
         return try find(frame).read(frame.run)
     }
@@ -183,9 +183,9 @@ final class QualifiedNode: PlaceNode {
         let whole = path.joined(separator: "::")
         let found: ScriptValue?
         if let module = frame.find(path) {
-            found = module.exports[name]
+            found = module.exports[name]?.value
         } else if path == ["global"] {
-            found = frame.module.constants[name]
+            found = frame.module.constants[name]?.value
         } else {
             throw frame.run.fail(.moduleNotFound, "Module not found: \(whole)", start, details: [("module", .text(whole))])
         }

@@ -60,9 +60,11 @@ final class ScriptModule {
     /// Names of functions, whatever their parameters.
     let functionNames: [String: ScriptFunction]
     /// Constants that were declared at the top of the script so far: `global::NAME`.
-    var constants: [String: ScriptValue] = [:]
-    var exports: [String: ScriptValue] = [:]
+    var constants: [String: SharedValue] = [:]
+    var exports: [String: SharedValue] = [:]
     var imports: [(name: String, module: ScriptModule)] = []
+    /// For the syntax tree of an imported script.
+    var receipt: MemoryReceipt?
 
     init(name: String, functions: [FunctionKey: ScriptFunction]) {
         self.name = name
@@ -105,10 +107,11 @@ final class InterpolationNode: ScriptNode {
         var text = ""
         for part in parts {
             let value = try part.value(frame)
-            if case .string(let part) = value { text += part } else { text += value.text }
-            if frame.run.limits.stringSize > 0 { try frame.run.check(.string(text), part.position) }
+            if case .string(let part, _) = value { text += part } else { text += value.text }
+            try frame.run.check(text: text.utf8.count, part.position)
+            try frame.run.reserve(text.utf8.count, part.position)
         }
-        return .string(text)
+        return try frame.run.admitted(.string(text), position)
     }
 }
 
@@ -125,7 +128,7 @@ final class ArrayNode: ScriptNode {
         var values: [ScriptValue] = []
         values.reserveCapacity(items.count)
         for item in items { values.append(try item.value(frame)) }
-        return .array(values)
+        return try frame.run.admitted(.array(values), position)
     }
 }
 
@@ -141,7 +144,7 @@ final class MapNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         var map = ScriptMap()
         for item in items { map[item.key] = try item.value.value(frame) }
-        return .map(map)
+        return try frame.run.admitted(.map(map), position)
     }
 }
 
@@ -159,7 +162,8 @@ final class ClosureNode: ScriptNode {
 
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         var captured: [ScriptValue] = []
-        for capture in captures { captured.append(.shared(try capture.place.share(frame))) }
-        return .function(FunctionPointer(name: function.name, function: function, module: frame.module, captured: captured))
+        for capture in captures { captured.append(.shared(frame.run.budget.captures.add(try capture.place.share(frame)))) }
+        let pointer = FunctionPointer(name: function.name, function: function, module: frame.module, captured: captured)
+        return try frame.run.admitted(.function(pointer), position)
     }
 }

@@ -35,8 +35,8 @@ extension ScriptValue {
     /// Equal in type and value, all the way down.
     fileprivate func isSame(as other: ScriptValue) -> Bool {
         switch (self, other) {
-        case (.array(let left), .array(let right)): left.count == right.count && zip(left, right).allSatisfy { $0.isSame(as: $1) }
-        case (.map(let left), .map(let right)):
+        case (.array(let left, _), .array(let right, _)): left.count == right.count && zip(left, right).allSatisfy { $0.isSame(as: $1) }
+        case (.map(let left, _), .map(let right, _)):
             left.count == right.count && left.values.allSatisfy { right.values[$0.key].map($0.value.isSame) ?? false }
         case (.int(let left), .int(let right)): left == right
         case (.float(let left), .float(let right)): left.bitPattern == right.bitPattern

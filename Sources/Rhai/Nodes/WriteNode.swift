@@ -3,13 +3,14 @@ public final class ScriptWriter: ScriptObject {
     /// What has been written so far.
     public private(set) var text = ""
     public let typeName = "TemplateWriter"
+    private var receipt: MemoryReceipt?
 
     public init() {}
 
     /// Appends a value as scripts print it, but characters in arrays and maps stand in quotes.
     public func write(_ value: ScriptValue) {
         switch value {
-        case .string(let text): self.text += text
+        case .string(let text, _): self.text += text
         case .array, .map: text += value.writtenText
         default: text += value.text
         }
@@ -19,6 +20,14 @@ public final class ScriptWriter: ScriptObject {
         guard name == "write", arguments.count == 1 else { return nil }
         write(arguments[0])
         return .unit
+    }
+
+    /// Accounts for the text so far, and refuses one that is longer than the limits allow.
+    func check(_ run: Run, _ position: ScriptPosition) throws(Stop) {
+        if receipt?.budget !== run.budget { receipt = MemoryReceipt(run.budget) }
+        receipt?.bytes = text.utf8.count
+        try run.check(text: text.utf8.count, of: "Text of the template", position)
+        try run.checkBudget(position)
     }
 }
 
@@ -39,12 +48,11 @@ final class WriteNode: ScriptNode {
     func value(_ frame: Frame) throws(Stop) -> ScriptValue {
         let value = try written.value(frame)
         let target = try writer.value(frame)
-        guard case .object(let object) = target, let writer = object as? ScriptWriter else {
+        guard case .object(let object, _) = target, let writer = object as? ScriptWriter else {
             throw frame.run.mismatch(target.typeName, "TemplateWriter", position)
         }
         writer.write(value)
-        let limit = frame.run.limits.stringSize
-        if limit > 0, writer.text.utf8.count > limit { throw frame.run.tooLarge("Text of the template", position) }
+        try writer.check(frame.run, position)
         return .unit
     }
 }

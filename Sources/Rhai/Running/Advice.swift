@@ -25,7 +25,7 @@ extension Frame {
 
     private static func advice(_ left: ScriptValue, _ right: ScriptValue) -> String? {
         switch (left.flat, right.flat) {
-        case (.object(let object), let other), (let other, .object(let object)): object.advice(for: other)
+        case (.object(let object, _), let other), (let other, .object(let object, _)): object.advice(for: other)
         default: nil
         }
     }

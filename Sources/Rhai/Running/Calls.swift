@@ -6,7 +6,9 @@ extension Frame {
         this: inout ScriptValue?, named: ScriptScope? = nil, _ position: ScriptPosition
     ) throws(Stop) -> ScriptValue {
         try run.step(position)
-        guard run.callLevel < run.limits.callLevels else { throw run.fail(.stackOverflow, "Stack overflow", position) }
+        guard run.callLevel < run.limits.callLevels else {
+            throw run.fail(.stackOverflow, "Stack overflow", limit: \.callLevels, position)
+        }
         run.callLevel += 1
         let inner = Frame(run: run, module: module, slotCount: function.slotCount, captured: captured, this: this, named: named)
         for (index, argument) in arguments.enumerated() { inner.slots[index] = argument }
@@ -20,10 +22,10 @@ extension Frame {
         } catch .returned {
             return run.carried
         } catch .failure {
-            if run.failure.calls.isEmpty, run.failure.cause.isFinal {
+            if run.failure.calls.isEmpty, run.failure.cause.isFinal, !run.failure.isAboutData {
                 run.failure.position = position
             } else {
-                run.failure.calls.append(
+                run.failure.note(
                     ScriptError.Call(function: function.isClosure ? nil : function.name, source: module.name, position: position))
             }
             throw .failure
@@ -35,6 +37,7 @@ extension Frame {
         _ pointer: FunctionPointer, _ arguments: [ScriptValue], this: inout ScriptValue?, isConstant: Bool = false,
         _ position: ScriptPosition
     ) throws(Stop) -> ScriptValue {
+        try run.descend(position)
         let arguments = pointer.curried + arguments
         if let function = pointer.function, function.parameterCount == arguments.count {
             return try run(function, pointer.module ?? module, arguments, captured: pointer.captured, this: &this, position)
@@ -89,31 +92,37 @@ extension Frame {
                     details: [("function", .text(name))])
             }
             do {
-                let result = try function.body(&subject, others, NativeCall(name: name, frame: self, position: position))
-                try run.check(result, position)
+                let call = NativeCall(name: name, frame: self, position: position)
+                let result = try run.admitted(try function.apply(to: &subject, others, call), position)
                 if function.changes { try run.check(subject, position) }
                 return result
             } catch {
                 throw run.place(error as? Stop ?? .failure, at: position)
             }
         }
-        if case .object(let object) = subject {
+        if case .object(let object, _) = subject {
+            let result: ScriptValue?
             do {
-                if let result = try object.call(name, others) { return result }
+                result = try object.call(name, others)
             } catch {
                 throw run.fail(error, position)
             }
+            try (object as? ScriptWriter)?.check(run, position)
+            if let result { return try run.admitted(result, position) }
         }
         return try callOfEnvironment(name, [subject] + others, position)
     }
 
     private func callOfEnvironment(_ name: String, _ arguments: [ScriptValue], _ position: ScriptPosition) throws(Stop) -> ScriptValue? {
         guard let function = run.environment.functions[name] else { return nil }
+        let result: ScriptValue?
         do {
-            return try function(arguments)
+            result = try function(arguments)
         } catch {
             throw run.fail(error, position)
         }
+        guard let result else { return nil }
+        return try run.admitted(result, position)
     }
 
     /// `target.name(arguments)`.
@@ -129,12 +138,12 @@ extension Frame {
         case "call": return try callPointer(of: &target, isConstant: isConstant, arguments, position)
         case "curry":
             guard case .function(let pointer) = target else { throw run.mismatch(target.typeName, "Fn", position) }
-            return .function(pointer.curry(arguments))
+            return try run.admitted(.function(pointer.curry(arguments)), position)
         case "type_of" where arguments.isEmpty: return .string(target.typeName)
         case "is_shared" where arguments.isEmpty: return .bool(false)
         default: break
         }
-        if case .map(let map) = target, case .function(let pointer)? = map[name] {
+        if case .map(let map, _) = target, case .function(let pointer)? = map[name] {
             var this: ScriptValue? = target
             target = .unit
             defer { target = this ?? .unit }
@@ -209,7 +218,7 @@ extension NativeCall {
             default: return try method(pointer, on: &item, arguments)
             }
         } catch .failure {
-            run.failure.calls.append(ScriptError.Call(function: name, source: "", position: position))
+            run.failure.note(ScriptError.Call(function: name, source: "", position: position))
             throw .failure
         }
     }

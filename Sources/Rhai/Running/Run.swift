@@ -13,6 +13,7 @@ enum Stop: Error {
 public final class Run {
     let limits: ScriptLimits
     let environment: ScriptEnvironment
+    let budget: ScriptBudget
     private(set) var operations = 0
     var callLevel = 0
     var modulesLoaded = 0
@@ -28,17 +29,23 @@ public final class Run {
     init(limits: ScriptLimits, environment: ScriptEnvironment) {
         self.limits = limits
         self.environment = environment
+        budget = environment.budget ?? ScriptBudget(limits)
     }
 
     /// Counts a step.
     func step(_ position: ScriptPosition, _ count: Int = 1) throws(Stop) {
         operations &+= count
-        if limits.operations > 0, operations > limits.operations { throw fail(.tooManyOperations, "Too many operations", position) }
+        if limits.operations > 0, operations > limits.operations {
+            throw fail(.tooManyOperations, "Too many operations", limit: \.operations, position)
+        }
+        try descend(position)
     }
 
     func fail(
         _ kind: ScriptError.Kind, _ text: String, _ position: ScriptPosition = .none, details: [(String, ScriptError.Detail)] = []
     ) -> Stop {
+        // Whatever gave up because of the budget may have caused this error.
+        if let limit = budget.exceeded { return fail(limit, position) }
         failure = ScriptError(kind, text, position, details: details)
         return .failure
     }
@@ -46,6 +53,7 @@ public final class Run {
     /// What the surrounding program refused.
     func fail(_ fault: ScriptFault, _ position: ScriptPosition) -> Stop {
         carried = .string(fault.text)
+        budget.admit(&carried)
         return fail(.runtime, "Runtime error: \(fault.text)", position)
     }
 
@@ -70,29 +78,13 @@ public final class Run {
         environment.remark(advice, place.position, place.module)
     }
 
+    /// Keeps a value of a module. Functions refer to their module, so the value can be part of a cycle.
+    func capture(_ value: ScriptValue) -> SharedValue { budget.captures.add(SharedValue(value)) }
+
     /// Sets where a failure is, when it does not know by itself.
     func place(_ stop: Stop, at position: ScriptPosition) -> Stop {
         if stop == .failure, !failure.position.isKnown { failure.position = position }
         return stop
-    }
-
-    /// Refuses a value that is larger than the limits allow.
-    func check(_ value: ScriptValue, _ position: ScriptPosition) throws(Stop) {
-        switch value {
-        case .string(let text):
-            if limits.stringSize > 0, text.utf8.count > limits.stringSize { throw tooLarge("Length of string", position) }
-        case .array(let items):
-            if limits.arraySize > 0, items.count > limits.arraySize { throw tooLarge("Size of array/BLOB", position) }
-        case .blob(let bytes):
-            if limits.arraySize > 0, bytes.count > limits.arraySize { throw tooLarge("Size of array/BLOB", position) }
-        case .map(let map):
-            if limits.mapSize > 0, map.count > limits.mapSize { throw tooLarge("Size of object map", position) }
-        default: return
-        }
-    }
-
-    func tooLarge(_ what: String, _ position: ScriptPosition = .none) -> Stop {
-        fail(.dataTooLarge, "\(what) too large", position, details: [("type", .text(what))])
     }
 }
 
@@ -161,6 +153,8 @@ public struct ScriptEnvironment {
     public var remark: (String, ScriptPosition, String) -> Void = { _, _, _ in }
     /// Nanoseconds of a clock that only moves forward.
     public var now: () -> Int64 = { 0 }
+    /// For a program that counts its own memory and waiting against the limits of the run; nil: the run makes one.
+    public var budget: ScriptBudget?
     /// Waits; for `sleep`.
     public var sleep: (Duration) -> Void = { _ in }
 

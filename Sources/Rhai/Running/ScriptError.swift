@@ -25,11 +25,12 @@ public struct ScriptError: Error, Equatable, Sendable {
         case tooManyModules = "ErrorTooManyModules"
         case stackOverflow = "ErrorStackOverflow"
         case dataTooLarge = "ErrorDataTooLarge"
+        case timeout = "ErrorTerminated"
 
         /// Limits and errors of syntax end the script, whatever it tries.
         var isFinal: Bool {
             switch self {
-            case .parsing, .tooManyOperations, .tooManyVariables, .tooManyModules, .stackOverflow, .dataTooLarge: true
+            case .parsing, .tooManyOperations, .tooManyVariables, .tooManyModules, .stackOverflow, .dataTooLarge, .timeout: true
             default: false
             }
         }
@@ -58,6 +59,10 @@ public struct ScriptError: Error, Equatable, Sendable {
     public internal(set) var text: String
     /// Where the cause is.
     public internal(set) var origin: ScriptPosition
+    /// The limit that was reached, with its value: `seconds = 60`.
+    public internal(set) var limit: String?
+    /// Whether the error of syntax is in data that the script reads, and not in a script.
+    var isAboutData = false
     /// From the inside out.
     public internal(set) var calls: [Call] = []
     var details: [(String, Detail)] { detailNames.indices.map { (detailNames[$0], detailValues[$0]) } }
@@ -75,6 +80,16 @@ public struct ScriptError: Error, Equatable, Sendable {
     init(_ fault: SyntaxFault) {
         self.init(.parsing, "Syntax error: \(fault.text)", fault.position)
         syntaxCause = fault.cause.rawValue
+        limit = fault.limit
+    }
+
+    /// The most calls that an error lists.
+    private static let callsMaximum = 256
+
+    /// Adds the next outer call. Of a deep recursion the innermost calls and the outermost one are kept.
+    mutating func note(_ call: Call) {
+        if calls.count == Self.callsMaximum { calls.removeLast() }
+        calls.append(call)
     }
 
     /// The class of the error as a whole: an error in a function is one of its call.

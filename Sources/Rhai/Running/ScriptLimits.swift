@@ -2,6 +2,10 @@
 public struct ScriptLimits: Hashable, Sendable {
     /// Steps: statements, turns of loops, calls and items that functions go over.
     public var operations = 0
+    /// Time by the clock, waiting included.
+    public var seconds = 0
+    /// Bytes of all values that exist at one time, with what the surrounding program holds for the script.
+    public var memory = 0
     /// Calls inside of each other; 0 forbids calls.
     public var callLevels = 64
     /// Bytes of one text.
@@ -21,15 +25,25 @@ public struct ScriptLimits: Hashable, Sendable {
     /// Whether names that nothing defined are errors before the script runs.
     public var strictVariables = false
 
+    /// Levels of arrays, maps and functions inside each other. It is fixed, because printing, comparing and releasing are recursive.
+    public static let nesting = 1_024
+    static let nestingSetting = "nesting = \(nesting)"
+
     public init() {}
 }
 
 extension ScriptLimits {
-    private static let numbers: [(name: String, path: WritableKeyPath<ScriptLimits, Int> & Sendable)] = [
+    typealias Number = WritableKeyPath<ScriptLimits, Int> & Sendable
+
+    private static let numbers: [(name: String, path: Number)] = [
         ("operations", \.operations), ("call_levels", \.callLevels), ("string_size", \.stringSize), ("array_size", \.arraySize),
         ("map_size", \.mapSize), ("variables", \.variables), ("functions", \.functions), ("modules", \.modules),
-        ("expr_depth", \.expressionDepth), ("function_expr_depth", \.functionExpressionDepth),
+        ("expr_depth", \.expressionDepth), ("function_expr_depth", \.functionExpressionDepth), ("memory", \.memory),
+        ("seconds", \.seconds),
     ]
+
+    /// A limit as users write it: `seconds = 60`.
+    func setting(_ number: Number) -> String { "\(Self.numbers.first { $0.path == number }?.name ?? "") = \(self[keyPath: number])" }
 
     /// Names for `set`.
     public static let names = numbers.map(\.name)

@@ -15,8 +15,6 @@ struct ScriptLexer {
     private var isInText = false
     let limits: ScriptLimits
     var template: TemplateTags?
-    /// In JSON a brace begins a map, and `null` is a value.
-    var isJSON = false
 
     init(_ text: String, limits: ScriptLimits, isTemplate: Bool = false) {
         source = Array(text.unicodeScalars)
@@ -56,19 +54,7 @@ struct ScriptLexer {
             found = template == nil ? read() : readTemplate()
         }
         expectsOperand = found.token.startsOperand
-        if isJSON { found = json(found) }
         return found
-    }
-
-    private func json(_ found: (token: ScriptToken, position: ScriptPosition)) -> (token: ScriptToken, position: ScriptPosition) {
-        switch found.token {
-        case .reserved("null"): return (.symbol(.unit), found.position)
-        case .symbol(.leftBrace): return (.symbol(.mapStart), found.position)
-        case .symbol(.unit), .symbol(.mapStart), .interpolated:
-            let text = "Invalid symbol encountered: '\(found.token.spelling)'"
-            return (.fault(SyntaxFault(.badInput, text, found.position)), found.position)
-        default: return found
-        }
     }
 
     mutating func read() -> (token: ScriptToken, position: ScriptPosition) {

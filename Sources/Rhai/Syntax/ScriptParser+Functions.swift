@@ -9,7 +9,7 @@ extension ScriptParser {
                 .functionPlace, "Function definitions must be at global level and cannot be inside a block or another function", start)
         }
         try checkFunctionCount(keyword.position)
-        var context = Context(maximum: limits.functionExpressionDepth)
+        var context = Context(maximum: limits.functionExpressionDepth, limit: "function_expr_depth")
         context.position = keyword.position
         context.isInFunction = true
         context = try context.deeper()

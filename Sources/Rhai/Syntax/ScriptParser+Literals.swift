@@ -31,7 +31,7 @@ extension ScriptParser {
             let found = next()
             let key: String
             switch found.token {
-            case .identifier where isJSON, .interpolated:
+            case .interpolated:
                 throw SyntaxFault(.propertyExpected, "Expecting name of a property", found.position)
             case .identifier(let name), .string(let name): key = name
             case .reserved(let word) where ReservedWords.isIdentifier(word): throw SyntaxFault.reserved(word, found.position)

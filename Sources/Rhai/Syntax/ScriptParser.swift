@@ -4,16 +4,24 @@ struct ScriptParser {
     struct Context {
         var depth = 0
         let maximum: Int
+        /// The name of the limit that `maximum` comes from.
+        var limit = "expr_depth"
         var position = ScriptPosition(line: 1, column: 0)
         var isOutermost = false
         var isInFunction = false
         var isInLoop = false
-        /// Only expressions, as in JSON and where one value is asked for.
+        /// Only expressions, where one value is asked for.
         var isExpressionOnly = false
+        let stack = StackAllowance(bytes: StackAllowance.threadBytes / 4)
 
         func deeper(_ position: ScriptPosition? = nil) throws(SyntaxFault) -> Context {
-            guard maximum == 0 || depth < maximum else {
-                throw SyntaxFault(.tooDeep, "Expression exceeds maximum complexity", self.position)
+            // Running and releasing a syntax tree are recursive, so no setting lifts the fixed limit.
+            guard maximum == 0 || depth < maximum, depth < ScriptLimits.nesting else {
+                let setting = depth == maximum ? "\(limit) = \(maximum)" : ScriptLimits.nestingSetting
+                throw SyntaxFault(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: setting)
+            }
+            guard !stack.isExhausted else {
+                throw SyntaxFault(.tooDeep, "Expression exceeds maximum complexity", self.position, limit: stack.setting)
             }
             var context = self
             context.depth += 1
@@ -45,8 +53,6 @@ struct ScriptParser {
         functionNames = Set(functions.keys.map(\.name))
         limits = lexer.limits
     }
-
-    var isJSON: Bool { lexer.isJSON }
 
     /// Tags of a template that are never closed.
     var unclosedTags: [ScriptPosition] { lexer.template?.unclosed ?? [] }

@@ -37,8 +37,11 @@ struct SyntaxFault: Error {
     let cause: Cause
     let text: String
     let position: ScriptPosition
+    /// As `ScriptError.limit`.
+    let limit: String?
 
-    init(_ cause: Cause, _ text: String, _ position: ScriptPosition) {
+    init(_ cause: Cause, _ text: String, _ position: ScriptPosition, limit: String? = nil) {
+        self.limit = limit
         self.cause = cause
         self.text = text
         self.position = position

@@ -13,23 +13,41 @@ public struct ScriptMap {
     }
 
     private(set) var values: [Key: ScriptValue] = [:]
+    private var keyBytes = 0
 
     public init() {}
 
     public init(_ items: [(String, ScriptValue)]) {
         values.reserveCapacity(items.count)
-        for (key, value) in items { values[Key(text: key)] = value }
+        for (key, value) in items { self[key] = value }
     }
 
     public var count: Int { values.count }
     public var isEmpty: Bool { values.isEmpty }
+    /// The memory of the table, which is at most three quarters full, and of the keys.
+    var bytes: Int { values.capacity * MemoryLayout<(Key, ScriptValue)>.stride * 4 / 3 + keyBytes }
 
     public subscript(key: String) -> ScriptValue? {
         get { values[Key(text: key)] }
-        set { values[Key(text: key)] = newValue }
+        set {
+            let before = values.count
+            values[Key(text: key)] = newValue
+            keyBytes += (values.count - before) * key.utf8.count
+        }
     }
 
-    mutating func remove(_ key: String) -> ScriptValue? { values.removeValue(forKey: Key(text: key)) }
+    mutating func remove(_ key: String) -> ScriptValue? {
+        defer { self[key] = nil }
+        return self[key]
+    }
+
+    mutating func changeEach(_ body: (inout ScriptValue) -> Void) {
+        var place = values.startIndex
+        while place != values.endIndex {
+            body(&values.values[place])
+            values.formIndex(after: &place)
+        }
+    }
 
     /// Changes a value where it lies; false when the key is not there.
     mutating func change(_ key: String, _ body: (inout ScriptValue) throws(Stop) -> Void) throws(Stop) -> Bool {
@@ -44,10 +62,10 @@ public struct ScriptMap {
     }
 
     /// The other's values win.
-    mutating func merge(_ other: ScriptMap) { values.merge(other.values) { $1 } }
+    mutating func merge(_ other: ScriptMap) { for (key, value) in other.values { self[key.text] = value } }
 
     /// Those of this map win.
-    mutating func fill(from other: ScriptMap) { values.merge(other.values) { old, _ in old } }
+    mutating func fill(from other: ScriptMap) { for (key, value) in other.values where values[key] == nil { self[key.text] = value } }
 }
 
 extension String {

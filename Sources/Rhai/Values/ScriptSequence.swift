@@ -4,7 +4,7 @@ public enum ScriptSequence {
     case floats(from: Double, to: Double, step: Double)
     /// The low bits of a number, the lowest first.
     case bits(Int64, count: Int)
-    case characters([Unicode.Scalar])
+    case characters(String)
 }
 
 /// Goes over whatever `for` can go over.
@@ -15,20 +15,23 @@ struct ScriptIterator {
         case integers(from: Int64, to: Int64, step: Int64)
         case floats(from: Double, to: Double, step: Double)
         case bits(Int64, count: Int)
-        case characters([Unicode.Scalar])
+        case characters(String.UnicodeScalarView.Iterator)
         case items(any ScriptItems)
         case none
     }
 
     private var source: Source
     private var index = 0
+    /// The storage is in use until the loop ends.
+    private let receipt: MemoryReceipt?
 
     /// Nil when the value cannot be iterated.
     init?(_ value: ScriptValue) throws(ScriptFault) {
+        receipt = value.receipt
         switch value.flat {
-        case .array(let items): source = .values(items)
-        case .blob(let bytes): source = .bytes(bytes)
-        case .string(let text): source = .characters(Array(text.unicodeScalars))
+        case .array(let items, _): source = .values(items)
+        case .blob(let bytes, _): source = .bytes(bytes)
+        case .string(let text, _): source = .characters(text.unicodeScalars.makeIterator())
         case .range(let range):
             if range.isEmpty {
                 source = .none
@@ -39,16 +42,16 @@ struct ScriptIterator {
             } else {
                 source = .integers(from: range.start, to: range.end, step: 1)
             }
-        case .sequence(let sequence):
+        case .sequence(let sequence, _):
             switch sequence {
             case .integers(let from, let to, let step):
                 source = (step > 0 && from < to) || (step < 0 && from > to) ? .integers(from: from, to: to, step: step) : .none
             case .floats(let from, let to, let step):
                 source = (step > 0 && from < to) || (step < 0 && from > to) ? .floats(from: from, to: to, step: step) : .none
             case .bits(let value, let count): source = .bits(value, count: count)
-            case .characters(let characters): source = .characters(characters)
+            case .characters(let text): source = .characters(text.unicodeScalars.makeIterator())
             }
-        case .object(let object):
+        case .object(let object, _):
             guard let items = try object.items() else { return nil }
             source = .items(items)
         default: return nil
@@ -61,7 +64,9 @@ struct ScriptIterator {
         case .none: return nil
         case .values(let items): return index < items.count ? items[index].flat : nil
         case .bytes(let bytes): return index < bytes.count ? .byte(bytes[index]) : nil
-        case .characters(let characters): return index < characters.count ? .character(characters[index]) : nil
+        case .characters(var characters):
+            defer { source = .characters(characters) }
+            return characters.next().map { .character($0) }
         case .bits(let value, let count): return index < count ? .bool(value >> Int64(index) & 1 == 1) : nil
         case .items(let items): return try items.next()
         case .integers(let from, let to, let step):

@@ -2,16 +2,18 @@
 ///
 /// Copies are independent of each other, as scripts expect. Only a variable that a closure captured is one for both; it is kept as
 /// `shared` in its place, and whoever reads it gets what is inside.
+///
+/// A value with storage of its own is made without a receipt, and gets one from the budget of the run.
 public enum ScriptValue {
     case unit
     case bool(Bool)
     case int(Int64)
     case float(Double)
     case character(Unicode.Scalar)
-    case string(String)
-    case array([ScriptValue])
-    case map(ScriptMap)
-    case blob([UInt8])
+    case string(String, MemoryReceipt? = nil)
+    case array([ScriptValue], MemoryReceipt? = nil)
+    case map(ScriptMap, MemoryReceipt? = nil)
+    case blob([UInt8], MemoryReceipt? = nil)
     /// What iterating a blob gives. Scripts can print it and hardly more.
     case byte(UInt8)
     case range(ScriptRange)
@@ -19,9 +21,9 @@ public enum ScriptValue {
     /// Nanoseconds of a clock that only moves forward.
     case timestamp(Int64)
     /// Something that can only be iterated.
-    case sequence(ScriptSequence)
+    case sequence(ScriptSequence, MemoryReceipt? = nil)
     /// A thing of the program that runs the script.
-    case object(any ScriptObject)
+    case object(any ScriptObject, MemoryReceipt? = nil)
     case shared(SharedValue)
 
     /// The value itself: what a shared place holds, else the same.
@@ -55,7 +57,7 @@ public enum ScriptValue {
         case .function: "Fn"
         case .timestamp: "timestamp"
         case .sequence: "iterator"
-        case .object(let object): object.typeName
+        case .object(let object, _): object.typeName
         case .shared(let shared): shared.value.typeName
         }
     }
@@ -91,11 +93,15 @@ public final class SharedValue {
     let isConstant: Bool
     /// Whether somebody is changing the value just now; whoever else touches it then, fails.
     var isInUse = false
+    /// Set once a function refers to the variable.
+    var owner: CapturedVariables?
 
     init(_ value: ScriptValue, isConstant: Bool = false) {
         self.value = value
         self.isConstant = isConstant
     }
+
+    deinit { owner?.release(&value, of: ObjectIdentifier(self)) }
 }
 
 /// A function as a value: its name, or a closure, with the arguments that are already there.
@@ -109,6 +115,7 @@ public final class FunctionPointer {
     let captured: [ScriptValue]
     /// The first arguments, given by `curry`.
     let curried: [ScriptValue]
+    var receipt: MemoryReceipt?
 
     init(
         name: String, function: ScriptFunction? = nil, module: ScriptModule? = nil, captured: [ScriptValue] = [],
@@ -141,6 +148,8 @@ public protocol ScriptObject: AnyObject {
     var text: String { get }
     /// What `to_debug` gives, and what stands inside arrays and maps.
     var debugText: String { get }
+    /// The memory that it keeps allocated and has no receipt of its own for.
+    var bytes: Int { get }
     /// `object.name` and `object["name"]`; nil when the type has no properties.
     func property(_ name: String) throws(ScriptFault) -> ScriptValue?
     /// `object.name(arguments)`; nil when there is no such function.
@@ -155,6 +164,7 @@ public protocol ScriptObject: AnyObject {
 
 extension ScriptObject {
     public var debugText: String { text }
+    public var bytes: Int { 0 }
     public func property(_ name: String) throws(ScriptFault) -> ScriptValue? { nil }
     public func call(_ name: String, _ arguments: [ScriptValue]) throws(ScriptFault) -> ScriptValue? { nil }
     public func items() throws(ScriptFault) -> ScriptItems? { nil }

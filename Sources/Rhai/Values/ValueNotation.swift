@@ -7,8 +7,8 @@ extension ScriptValue {
             String(Character(character)).writeQuoted(to: &text)
             let inner = text.dropFirst().dropLast()
             return inner == "\\\"" ? "'\"'" : inner == "'" ? "'\\''" : "'\(inner)'"
-        case .array(let items): return "[\(items.map(\.notation).joined(separator: ", "))]"
-        case .map(let map):
+        case .array(let items, _): return "[\(items.map(\.notation).joined(separator: ", "))]"
+        case .map(let map, _):
             let items = map.items.map { item in
                 var key = ""
                 item.key.writeQuoted(to: &key)

@@ -7,7 +7,7 @@ extension ScriptValue {
         case .int(let value): return String(value)
         case .float(let value): return FloatText(value).display
         case .character(let value): return String(Character(value))
-        case .string(let value): return value
+        case .string(let value, _): return value
         case .byte(let value): return String(value)
         case .range(let range):
             return range.end == .max
@@ -15,7 +15,7 @@ extension ScriptValue {
         case .function(let pointer): return "Fn(\(pointer.name))"
         case .timestamp: return "<timestamp>"
         case .sequence: return "iterator"
-        case .object(let object): return object.text
+        case .object(let object, _): return object.text
         case .shared(let shared): return shared.value.text
         case .array, .map, .blob: return debugText
         }
@@ -35,28 +35,33 @@ extension ScriptValue {
         return text
     }
 
+    /// Copies share their storage, so the text of a small value can be of any length.
+    private func mayWrite(to text: String) -> Bool { receipt?.budget.allows(text: text.utf8.count) ?? true }
+
     private func writeDebug(to text: inout String, quotesCharacters: Bool = false) {
         switch self {
         case .unit: text += "()"
         case .float(let value): text += FloatText(value).debug
-        case .string(let value): value.writeQuoted(to: &text)
-        case .array(let items):
+        case .string(let value, _): value.writeQuoted(to: &text, receipt?.budget)
+        case .array(let items, _):
             text += "["
             for (index, item) in items.enumerated() {
+                guard mayWrite(to: text) else { return }
                 if index > 0 { text += ", " }
                 item.writeDebug(to: &text, quotesCharacters: quotesCharacters)
             }
             text += "]"
-        case .map(let map):
+        case .map(let map, _):
             text += "#{"
             for (index, item) in map.items.enumerated() {
+                guard mayWrite(to: text) else { return }
                 if index > 0 { text += ", " }
-                item.key.writeQuoted(to: &text)
+                item.key.writeQuoted(to: &text, receipt?.budget)
                 text += ": "
                 item.value.writeDebug(to: &text, quotesCharacters: quotesCharacters)
             }
             text += "}"
-        case .blob(let bytes):
+        case .blob(let bytes, _):
             text += "["
             for (index, byte) in bytes.enumerated() {
                 if index > 0, index % 8 == 0 { text += " " }
@@ -65,7 +70,7 @@ extension ScriptValue {
             }
             text += "]"
         case .character(let character) where quotesCharacters: text += "'\(Character(character))'"
-        case .object(let object): text += object.debugText
+        case .object(let object, _): text += object.debugText
         case .shared(let shared): shared.value.writeDebug(to: &text, quotesCharacters: quotesCharacters)
         default: text += self.text
         }
@@ -76,19 +81,21 @@ extension ScriptValue {
         switch self {
         case .unit: text += "null"
         case .function(let pointer): pointer.name.writeQuoted(to: &text)
-        case .array(let items):
+        case .array(let items, _):
             text += "["
             for (index, item) in items.enumerated() {
+                guard mayWrite(to: text) else { return }
                 if index > 0 { text += "," }
                 item.writeJSON(to: &text)
             }
             text += "]"
-        case .blob(let bytes): text += "[" + bytes.map { String($0) }.joined(separator: ",") + "]"
-        case .map(let map):
+        case .blob(let bytes, _): text += "[" + bytes.map { String($0) }.joined(separator: ",") + "]"
+        case .map(let map, _):
             text += "{"
             for (index, item) in map.items.enumerated() {
+                guard mayWrite(to: text) else { return }
                 if index > 0 { text += "," }
-                item.key.writeQuoted(to: &text)
+                item.key.writeQuoted(to: &text, receipt?.budget)
                 text += ":"
                 item.value.writeJSON(to: &text)
             }
@@ -102,9 +109,10 @@ extension ScriptValue {
 
 extension String {
     /// In double quotes, with everything escaped that could not be seen.
-    func writeQuoted(to text: inout String) {
+    func writeQuoted(to text: inout String, _ budget: ScriptBudget? = nil) {
         text += "\""
         for scalar in unicodeScalars {
+            guard budget?.allows(text: text.utf8.count) ?? true else { return }
             switch scalar {
             case "\"": text += "\\\""
             case "\\": text += "\\\\"

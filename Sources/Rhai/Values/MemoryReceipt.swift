@@ -1,0 +1,32 @@
+/// Counts memory against a budget for as long as it exists. Copies of a value share their storage, and their receipt with it.
+public final class MemoryReceipt {
+    public let budget: ScriptBudget
+    public var bytes: Int { didSet { budget.charge(bytes - oldValue) } }
+    /// An upper bound of the levels of arrays, maps and functions in the value, its own included.
+    var depth: Int
+
+    public init(_ budget: ScriptBudget, bytes: Int = 0, depth: Int = 0) {
+        self.budget = budget
+        self.bytes = bytes
+        self.depth = depth
+        budget.charge(bytes)
+    }
+
+    deinit { budget.charge(-bytes) }
+}
+
+extension ScriptValue {
+    /// Nil for values without storage of their own, for literals, and for values that were just made.
+    var receipt: MemoryReceipt? {
+        switch self {
+        case .string(_, let receipt), .array(_, let receipt), .map(_, let receipt), .blob(_, let receipt), .sequence(_, let receipt),
+            .object(_, let receipt):
+            receipt
+        case .function(let pointer): pointer.receipt
+        case .shared(let shared): shared.value.receipt
+        case .unit, .bool, .int, .float, .character, .byte, .range, .timestamp: nil
+        }
+    }
+
+    var depth: Int { receipt?.depth ?? 0 }
+}

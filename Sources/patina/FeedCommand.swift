@@ -28,7 +28,7 @@ struct FeedCommand: ParsableCommand {
     func run() throws {
         let client = try global.client(shown)
         // A table would wait for rows that may never come, so a terminal gets JSON too.
-        var printer = format.csv ? RowPrinter(.csv, columns: Self.columns) : nil
+        var printer = format.csv ? format.form.map { RowPrinter($0, columns: Self.columns) } : nil
         var last = after
         var pause: UInt32 = 1
         while true {

@@ -5,6 +5,9 @@ import PatinaJSON
 private struct CSVOption: ParsableArguments {
     @Flag(help: "Print CSV, the names of the columns first.")
     var csv = false
+
+    @Flag(help: "With --csv: put an apostrophe before each text that a spreadsheet would run as a formula.")
+    var forSpreadsheets = false
 }
 
 /// How a command prints its data: `--json`, `--csv`, a table where somebody looks, and else the command's plain text, which programs read
@@ -20,6 +23,7 @@ struct FormatOptions: ParsableArguments {
 
     func validate() throws {
         if json, csv { throw ValidationError("--json and --csv exclude each other.") }
+        if later.forSpreadsheets, !csv { throw ValidationError("--for-spreadsheets needs --csv.") }
     }
 
     /// Somebody has asked for a form.
@@ -29,7 +33,10 @@ struct FormatOptions: ParsableArguments {
     var dialect: Dialect { isChosen ? .patina : .current }
 
     /// Nil for the plain text.
-    var form: RowPrinter.Form? { json ? .json : csv ? .csv : dialect == .patina && Output.isTerminal ? .table : nil }
+    var form: RowPrinter.Form? {
+        if isChosen { return json ? .json : .csv(isForSpreadsheets: later.forSpreadsheets) }
+        return dialect == .patina && Output.isTerminal ? .table : nil
+    }
 
     /// Prints data that make a table.
     ///

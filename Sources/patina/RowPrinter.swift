@@ -2,10 +2,14 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
+import PatinaTemplates
 
 /// Prints rows as they come: as a table for people, as one JSON object each, or as CSV. Any number of them takes a bounded memory.
 struct RowPrinter {
-    enum Form { case table, json, csv }
+    enum Form: Equatable {
+        case table, json
+        case csv(isForSpreadsheets: Bool)
+    }
 
     /// A table is as wide as its cells, so rows wait for each other: so many at most, with so many bytes. Then another table begins.
     private static let pageRows = 1_000
@@ -20,14 +24,14 @@ struct RowPrinter {
     init(_ form: Form, columns: [String]) {
         self.form = form
         self.columns = form == .json ? Self.distinct(columns) : columns
-        if form == .csv { Self.printCSV(columns.map { .string($0) }) }
+        if case .csv = form { printCSV(columns.map { .string($0) }) }
     }
 
     /// - Parameter row: a cell for each column.
     mutating func add(_ row: [JSONValue]) {
         switch form {
         case .json: Output.line(JSONValue.object(zip(columns, row).map { .init($0, $1) }).text)
-        case .csv: Self.printCSV(row)
+        case .csv: printCSV(row)
         case .table:
             page.append(row)
             waitingBytes += row.reduce(0) { $0 + $1.cellText.utf8.count }
@@ -57,12 +61,14 @@ struct RowPrinter {
     // MARK: CSV
 
     /// As RFC 4180 has it, with line feeds. NULL is nothing, and an empty text two quotes, as PostgreSQL tells them apart.
-    private static func printCSV(_ row: [JSONValue]) {
+    private func printCSV(_ row: [JSONValue]) {
         let quote = UInt8(ascii: "\"")
         var line: [UInt8] = []
         for (index, cell) in row.enumerated() {
             if index > 0 { line.append(UInt8(ascii: ",")) }
-            let bytes = cell.cellText.utf8
+            // A negative number is no formula, and stays a number.
+            let isGuarded = form == .csv(isForSpreadsheets: true) && cell.number == nil
+            let bytes = (isGuarded ? SpreadsheetText.inert(cell.cellText) : cell.cellText).utf8
             if cell == .string("") || bytes.contains(where: ",\"\r\n".utf8.contains) {
                 line += [quote] + bytes.flatMap { $0 == quote ? [quote, quote] : [$0] } + [quote]
             } else {

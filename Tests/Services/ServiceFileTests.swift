@@ -27,6 +27,16 @@ import Testing
         #expect(try ids(try ServiceFile(units.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] })) == wanted)
     }
 
+    @Test("service files: thousands of checks go to their services, in their order", arguments: [1, 5_000])
+    func manyChecks(services count: Int) throws {
+        let services = (0..<count).map { "service { name = \"s\($0)\" }\n" }
+        let checks = (0..<5_000).map { "check { name = \"c\($0)\", service_id = \"s\($0 % count)\" }\n" }
+        let file = try ServiceFile(Array((services + checks).joined().utf8))
+        #expect(file.checks.isEmpty)
+        let names = file.services.flatMap { $0["checks"]?.array ?? [] }.map { $0["name"]?.string }
+        #expect(names == (0..<5_000).map { "c\($0)" })
+    }
+
     @Test("service files: several blocks of checks are several checks, and settings of Consul's agent are named")
     func blocks() throws {
         let text =

@@ -38,22 +38,28 @@ public struct ServiceFile: Hashable, Sendable {
 
     /// A check that names a service of the file belongs to its definition: by itself it would go whenever that is registered again.
     private mutating func giveToServices() {
+        var places: [String: Int] = [:]
+        for (index, service) in services.enumerated().reversed() {
+            let ids = ["ID", "Name", "Service"].compactMap { service.member(like: $0)?.string }
+            if let id = ids.first(where: { !$0.isEmpty }) { places[id] = index }
+        }
+        var given = [[JSONValue]](repeating: [], count: services.count)
         checks.removeAll { check in
-            guard let owner = check.member(like: "ServiceID")?.string, !owner.isEmpty, case .object(var members) = check,
-                let index = services.firstIndex(where: { service in
-                    let ids = ["ID", "Name", "Service"].compactMap { service.member(like: $0)?.string }
-                    return ids.first { !$0.isEmpty } == owner
-                }), case .object(var service) = services[index]
-            else { return false }
+            guard let owner = check.member(like: "ServiceID")?.string, let index = places[owner], case .object(var members) = check else {
+                return false
+            }
             // Its id by itself is its name, and within a service another one.
             if check.member(like: "CheckID") == nil, let id = check.member(like: "ID") ?? check.member(like: "Name") {
                 members.append(.init("CheckID", id))
             }
+            given[index].append(.object(members))
+            return true
+        }
+        for (index, checks) in given.enumerated() where !checks.isEmpty {
+            guard case .object(var service) = services[index] else { continue }
             let place = service.firstIndex { $0.key.lowercased() == "checks" }
             let others = place.map { service.remove(at: $0).value.array ?? [] } ?? []
-            service.append(.init("checks", .array(others + [.object(members)])))
-            services[index] = .object(service)
-            return true
+            services[index] = .object(service + [.init("checks", .array(others + checks))])
         }
     }
 

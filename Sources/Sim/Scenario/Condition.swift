@@ -50,8 +50,10 @@ public struct Condition: Hashable, Sendable {
 
     private static func term(_ text: String) throws(Mistake) -> Term {
         if text.hasPrefix("not ") {
-            let inner = try term(Quantity.trim(text.dropFirst(4)))
-            return Term(isNegated: !inner.isNegated, test: inner.test)
+            // A loop, because a long row of negations would overflow the stack.
+            var (rest, isNegated) = (text[...], false)
+            while rest.hasPrefix("not ") { (rest, isNegated) = (rest.dropFirst(4).drop { $0 == " " || $0 == "\t" }, !isNegated) }
+            return Term(isNegated: isNegated, test: try term(String(rest)).test)
         }
         if let arguments = arguments(of: "during", text) {
             guard (1...2).contains(arguments.count), !arguments[0].isEmpty else {
@@ -59,7 +61,8 @@ public struct Condition: Hashable, Sendable {
             }
             guard arguments.count == 2 else { return Term(isNegated: false, test: .during(arguments[0], margin: .zero)) }
             guard let margin = Quantity.duration(arguments[1]) else {
-                throw Mistake(message: "\"\(text)\": \"\(arguments[1])\" is no time; expected something like during(cut, 5s)")
+                let reason = Quantity.refusal(of: arguments[1], otherwise: "is no time; expected something like during(cut, 5s)")
+                throw Mistake(message: "\"\(text)\": \"\(arguments[1])\" \(reason)")
             }
             return Term(isNegated: false, test: .during(arguments[0], margin: margin))
         }

@@ -175,7 +175,7 @@ struct NodeKey: Sendable {
         } text: {
             "\"\($0.sync.comparison)\""
         },
-        NodeKey(name: copyKey, example: "a size like \"64KiB\", or \"off\"") { value, settings in
+        NodeKey(name: copyKey, example: "a size up to 1024GiB, like \"64KiB\", or \"off\"") { value, settings in
             guard case .string(let text) = value, let bytes = text == "off" ? 0 : Quantity.bytes(text), bytes <= 1 << 40 else {
                 return false
             }
@@ -238,7 +238,7 @@ struct NodeKey: Sendable {
     }
 
     private static func duration(_ name: String, _ path: Path<Duration>) -> NodeKey {
-        NodeKey(name: name, example: "\"1s\"") { value, settings in
+        NodeKey(name: name, example: "a time up to 1000h, like \"1s\"") { value, settings in
             guard case .string(let text) = value, let duration = Quantity.duration(text) else { return false }
             settings[keyPath: path] = duration
             return true

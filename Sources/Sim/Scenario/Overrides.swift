@@ -16,6 +16,9 @@ package enum Overrides {
             guard keys.allSatisfy({ !$0.isEmpty }) else {
                 throw ScenarioError(file: "--set \(argument)", line: nil, message: "the path \"\(argument[..<equals])\" has an empty part")
             }
+            guard keys.count <= TOMLParser.depthLimit else {
+                throw ScenarioError(file: "--set", line: nil, message: "a path has at most \(TOMLParser.depthLimit) parts")
+            }
             let value = parseValue(Quantity.trim(argument[argument.utf8.index(after: equals)...]))
             var paths: [[PathStep]] = []
             try set(keys[...], to: value, in: &document, at: [], argument: argument, paths: &paths)

@@ -67,10 +67,13 @@ package enum Quantity {
         ("B", 1), ("kB", 1_000), ("KiB", 1_024), ("MB", 1_000_000), ("MiB", 1_048_576), ("GB", 1_000_000_000), ("GiB", 1_073_741_824),
     ]
 
+    /// Larger sizes are refused, so that sums and multiples of them fit 64 bits.
+    private static let bytesMaximum: Int64 = 1 << 50
+
     /// `256KiB`, `100B`, `5MB`.
     package static func bytes(_ text: some StringProtocol) -> Int? {
         guard let (digits, unit) = split(text), let scale = sizeUnits.first(where: { $0.name == unit })?.bytes else { return nil }
-        return decimal(digits, times: scale).map { Int($0) }
+        return decimal(digits, times: scale).flatMap { $0 <= bytesMaximum ? Int($0) : nil }
     }
 
     package static func print(bytes: Int) -> String {
@@ -98,13 +101,17 @@ package enum Quantity {
 
     private static let rateUnits: [(name: String, seconds: Int64)] = [("/s", 1), ("/m", 60), ("/h", 3_600)]
 
-    /// `200/s`, `12/m`: the mean time between two of them. More often than once a nanosecond, or less than once in a day, is refused.
+    /// The shortest mean time between two transactions of a workload. A shorter one makes a run that practically never ends.
+    static let intervalMinimum: Duration = .microseconds(10)
+    static let rateLimit = "a rate is from one a day to 100000/s, which is one every 10us"
+
+    /// `200/s`, `12/m`: the mean time between two of them. Nil beyond `rateLimit`.
     package static func interval(rate text: some StringProtocol) -> Duration? {
         guard let (digits, unit) = split(text), let seconds = rateUnits.first(where: { $0.name == unit })?.seconds,
             let thousandths = decimal(digits, times: 1_000), thousandths > 0
         else { return nil }
         let nanoseconds = seconds * 1_000_000_000_000 / thousandths
-        return (1...86_400_000_000_000).contains(nanoseconds) ? .nanoseconds(nanoseconds) : nil
+        return (intervalMinimum.nanoseconds...86_400_000_000_000).contains(nanoseconds) ? .nanoseconds(nanoseconds) : nil
     }
 
     /// Hundredths, from `15%`; up to 10000%.
@@ -117,6 +124,38 @@ package enum Quantity {
     package static func partsPerMillion(_ text: some StringProtocol) -> Int? {
         guard let (digits, unit) = split(text), unit == "ppm", let parts = decimal(digits, times: 1), parts <= 100_000 else { return nil }
         return Int(parts)
+    }
+
+    // MARK: Limits
+
+    /// The limit that a quantity in a refused text exceeds, as a sentence; nil when the text was refused for another reason.
+    static func exceededLimit(in text: String) -> String? {
+        let words = text.replacing("..", with: " ").split { " \t(),+-".contains($0) }
+        for (word, following) in zip(words, words.dropFirst() + [""]) {
+            guard let (digits, attached) = split(word), let whole = digits.split(separator: ".").first else { continue }
+            let unit = attached.isEmpty ? String(following) : attached
+            func exceeds(_ maximum: Int64, scale: Int64) -> Bool {
+                (decimal(digits, times: scale) ?? decimal(String(whole), times: scale) ?? .max) > maximum
+            }
+            if timeUnits.contains(where: { $0.name == unit && exceeds(durationMaximum.nanoseconds, scale: $0.nanoseconds) }) {
+                return "a time is at most 1000h (1,000 hours)"
+            }
+            if sizeUnits.contains(where: { $0.name == unit && exceeds(bytesMaximum, scale: $0.bytes) }) {
+                return "a size is at most \(bytesMaximum >> 30)GiB"
+            }
+            if bandwidthUnits.contains(where: { $0.name == unit && exceeds(.max - 1, scale: $0.bits) }) {
+                return "a bandwidth is below \(Int64.max)bit/s"
+            }
+            if rateUnits.contains(where: { $0.name == unit }), interval(rate: digits + unit) == nil { return rateLimit }
+            if unit == "ppm", exceeds(100_000, scale: 1) { return "a drift is at most 100000ppm" }
+            if unit == "%", exceeds(1_000_000, scale: 10_000) { return "a share is at most 100%, and a jitter at most 10000%" }
+        }
+        return nil
+    }
+
+    /// Why a text was refused: the limit that it exceeds, or else the given words.
+    static func refusal(of text: String, otherwise: String) -> String {
+        exceededLimit(in: text).map { "is beyond a limit: \($0)" } ?? otherwise
     }
 
     // MARK: Parts

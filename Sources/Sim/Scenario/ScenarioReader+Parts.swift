@@ -137,7 +137,8 @@ extension ScenarioReader {
             guard !text.isEmpty else { continue }
             let words = text.split(separator: " ", omittingEmptySubsequences: true)
             guard words.count == 2, let share = Quantity.share(words[0]), let latency = Quantity.duration(words[1]) else {
-                throw table.error(key, "\"\(text)\" is no point of a distribution; expected something like \"50% 12ms\"")
+                let reason = Quantity.refusal(of: text, otherwise: "is no point of a distribution; expected something like \"50% 12ms\"")
+                throw table.error(key, "\"\(text)\" \(reason)")
             }
             if let last = points.last, last.share >= share || last.latency > latency {
                 throw table.error(key, "the points of a distribution must ascend: \"\(text)\" does not")

@@ -22,6 +22,9 @@ extension ScenarioReader {
             guard let interval = every ?? rate ?? unused, every == nil || rate == nil, interval > .zero else {
                 throw table.error(every == nil ? nil : "every", "a workload needs either rate, like \"200/s\", or every, like \"5ms\"")
             }
+            guard interval >= Quantity.intervalMinimum else {
+                throw table.error("every", "every = \"\(Quantity.print(interval))\" is beyond a limit: \(Quantity.rateLimit)")
+            }
             let at = try table.string("at") == "any" ? .all : try selector("at", of: table, fixed: true) ?? .all
             let workload = Workload(
                 kind: kind, table: try table.string("table") ?? (own == nil ? kind.usualTable : ""), interval: interval,

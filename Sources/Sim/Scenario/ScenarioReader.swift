@@ -250,7 +250,8 @@ package struct ScenarioReader {
     package func anchor(_ key: String, of table: TableReader) throws(ScenarioError) -> TimeAnchor? {
         guard let text = try table.string(key) else { return nil }
         guard let anchor = TimeAnchor.parse(text) else {
-            throw table.error(key, "\(key) = \"\(text)\" is no point in time; expected one of \(TimeAnchor.example)")
+            let reason = Quantity.refusal(of: text, otherwise: "is no point in time; expected one of \(TimeAnchor.example)")
+            throw table.error(key, "\(key) = \"\(text)\" \(reason)")
         }
         return anchor
     }

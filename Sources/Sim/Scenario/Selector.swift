@@ -72,7 +72,8 @@ public enum Selector: Hashable, Sendable {
     public var text: String {
         switch self {
         case .all: "*"
-        case .nodes(let range): range.count == 1 ? "node:\(range.lowerBound)" : "node:\(range.lowerBound)-\(range.upperBound)"
+        case .nodes(let range):
+            range.lowerBound == range.upperBound ? "node:\(range.lowerBound)" : "node:\(range.lowerBound)-\(range.upperBound)"
         case .region(let name): "region:\(name)"
         case .random(let count): "\(count) random"
         case .share(let share): Quantity.print(share: share)

@@ -110,7 +110,8 @@ package struct TableReader {
             throw error(key, "\(key) needs a quantity with its unit, like \(example), not \(value.kind)")
         }
         guard let result = parse(text) else {
-            throw error(key, "\(key) = \"\(text)\" is not understood; expected something like \(example)")
+            let reason = Quantity.refusal(of: text, otherwise: "is not understood; expected something like \(example)")
+            throw error(key, "\(key) = \"\(text)\" \(reason)")
         }
         return result
     }

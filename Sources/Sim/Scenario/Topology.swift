@@ -58,7 +58,7 @@ public struct Topology: Hashable, Sendable {
         case .first: return index == 0 ? [] : [0]
         case .random(let wanted):
             var others: [Int] = []
-            guard nodes > wanted + 1 else { return (0..<nodes).filter { $0 != index } }
+            guard nodes - 1 > wanted else { return (0..<nodes).filter { $0 != index } }
             while others.count < wanted {
                 let other = random.below(nodes)
                 if other != index, !others.contains(other) { others.append(other) }

@@ -160,7 +160,8 @@ enum SwarmRange {
         let isBare = low.utf8.allSatisfy { (0x30...0x39).contains($0) || $0 == UInt8(ascii: ".") }
         let low = isBare ? low + high.drop { $0.isNumber || $0 == "." } : low
         if case .integer = value, let low = Int(low), let high = Int(high), low <= high {
-            return .integer(low + random.below(high - low + 1))
+            let (width, overflow) = high.subtractingReportingOverflow(low)
+            return overflow || width == .max ? nil : .integer(low + random.below(width + 1))
         }
         if let low = Quantity.share(low), let high = Quantity.share(high), low <= high {
             return .string(Quantity.print(share: low + UInt32(random.below(Int(high - low) + 1))))
@@ -199,8 +200,13 @@ enum SwarmRange {
             let nanoseconds = Int64(product.low) / 1_000
             return .nanoseconds(nanoseconds >= 100_000 ? nanoseconds / 1_000 * 1_000 : nanoseconds)
         }
+        // As a duration does, a number stays as it is where the product does not fit.
+        func scaled(_ number: Int) -> Int {
+            let (product, overflow) = number.multipliedReportingOverflow(by: thousandths)
+            return overflow ? number : max(1, product / 1_000)
+        }
         switch value {
-        case .integer(let number): return .integer(number == 0 ? 0 : max(1, number * thousandths / 1_000))
+        case .integer(let number): return .integer(number == 0 ? 0 : scaled(number))
         case .string(let text):
             if let duration = Quantity.duration(text) { return .string(Quantity.print(scaled(duration))) }
             if let range = Quantity.durationRange(text) {
@@ -212,7 +218,7 @@ enum SwarmRange {
             if let share = Quantity.share(text) {
                 return .string(Quantity.print(share: UInt32(min(1_000_000, UInt64(share) * UInt64(thousandths) / 1_000))))
             }
-            if let bytes = Quantity.bytes(text) { return .string(Quantity.print(bytes: max(1, bytes * thousandths / 1_000))) }
+            if let bytes = Quantity.bytes(text) { return .string(Quantity.print(bytes: scaled(bytes))) }
             return value
         case .table(let entries):
             return .table(

@@ -75,7 +75,7 @@ package struct TokenFile: Sendable {
         let isNew = makes && !Files.exists(real)
         let bytes = Array(try edit(isNew ? TokenList("", file: path) : read()).text.utf8)
         do throws(SystemError) {
-            guard bytes.count <= Self.byteLimit else { throw SystemError("write", code: EFBIG) }
+            guard bytes.count <= Self.byteLimit else { throw SystemError("write", exceeding: Self.byteLimit) }
             if isNew { try make(real, in: folder, bytes) } else { try Files.renew(real, with: bytes) }
         } catch {
             throw fault(error)

@@ -47,7 +47,9 @@ indirect enum FilterExpression: Sendable {
         var passed: [JSONValue] = []
         for element in elements {
             if holds(for: element, &work) { passed.append(element) }
-            guard work < Self.workLimit else { throw FilterMistake("the filter takes too much work: ask for less") }
+            guard work < Self.workLimit else {
+                throw FilterMistake("the filter takes too much work: the limit is \(Self.workLimit) steps; ask for less")
+            }
         }
         return passed
     }

@@ -37,7 +37,9 @@ struct FilterParser {
     private mutating func alternatives() throws(FilterMistake) -> FilterExpression {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= Self.depthLimit else { throw FilterMistake("the brackets are nested too deeply") }
+        guard depth <= Self.depthLimit else {
+            throw FilterMistake("the brackets are nested too deeply: the limit is \(Self.depthLimit) levels")
+        }
         var found = [try conjunction()]
         while take(word: "or") { found.append(try conjunction()) }
         return found.count == 1 ? found[0] : .any(found)

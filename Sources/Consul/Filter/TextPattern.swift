@@ -43,7 +43,9 @@ struct TextPattern: Sendable {
     private let ignoresCase: Bool
 
     init(_ text: String) throws(Mistake) {
-        guard text.unicodeScalars.count <= Self.lengthLimit else { throw Mistake(reason: "the pattern is too long") }
+        guard text.unicodeScalars.count <= Self.lengthLimit else {
+            throw Mistake(reason: "the pattern is too long: the limit is \(Self.lengthLimit) characters")
+        }
         var parser = PatternParser(text, depthLimit: Self.depthLimit)
         let node = try parser.parse()
         ignoresCase = parser.ignoresCase
@@ -97,7 +99,7 @@ struct TextPattern: Sendable {
     private mutating func add(_ node: Node) throws(Mistake) {
         written += 1
         guard steps.count < Self.stepLimit, written < 10 * Self.stepLimit else {
-            throw Mistake(reason: "the pattern comes to too many steps")
+            throw Mistake(reason: "the pattern comes to too many steps: the limit is \(Self.stepLimit)")
         }
         switch node {
         case .set(let set): steps.append(.set(set))
@@ -177,7 +179,7 @@ private struct PatternParser {
     private mutating func alternatives() throws(Mistake) -> Node {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= depthLimit else { throw Mistake(reason: "groups are nested too deeply") }
+        guard depth <= depthLimit else { throw Mistake(reason: "groups are nested too deeply: the limit is \(depthLimit) levels") }
         var found = [try sequence()]
         while take("|") { found.append(try sequence()) }
         return found.count == 1 ? found[0] : .either(found)

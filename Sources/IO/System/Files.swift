@@ -6,7 +6,7 @@ public enum Files {
 
     /// The content of a file, or of a pipe to its end.
     ///
-    /// - Parameter limit: bytes; a longer file is refused with EFBIG.
+    /// - Parameter limit: bytes; a longer file is refused with EFBIG, and the error names the limit.
     public static func read(_ path: String, limit: Int = 1 << 30) throws(SystemError) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw SystemError("open \(path)") }
@@ -18,8 +18,6 @@ public enum Files {
         // One more than the file has, so that its end is seen without another round.
         var room = min(max(4_096, Int(status.st_size) + 1), limit + 1)
         while true {
-            let filled = result.count
-            result.reserveCapacity(filled + room)
             var count = 0
             result += [UInt8](unsafeUninitializedCapacity: room) { buffer, initialized in
                 count = Glibc.read(descriptor, buffer.baseAddress, room)
@@ -27,7 +25,7 @@ public enum Files {
             }
             if count == 0 { return result }
             guard count > 0 || errno == EINTR else { throw SystemError("read \(path)") }
-            guard result.count <= limit else { throw SystemError("read \(path)", code: EFBIG) }
+            guard result.count <= limit else { throw SystemError("read \(path)", exceeding: limit) }
             room = min(max(4_096, room - max(0, count)), 1 << 20)
         }
     }

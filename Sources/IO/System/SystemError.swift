@@ -6,13 +6,26 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
     public let call: String
     /// `errno`
     public let code: CInt
+    /// The bytes that a file may have, when the limit is Patina's and not the system's.
+    private var limit: Int?
 
     public init(_ call: String, code: CInt = errno) {
         self.call = call
         self.code = code
     }
 
-    /// The system's words for the error.
-    public var reason: String { String(cString: strerror(code)) }
+    /// EFBIG, for a file that is larger than Patina accepts.
+    public init(_ call: String, exceeding limit: Int) {
+        self.init(call, code: EFBIG)
+        self.limit = limit
+    }
+
+    /// The system's words for the error, or the limit that was exceeded.
+    public var reason: String {
+        guard let limit else { return String(cString: strerror(code)) }
+        let rounded = limit % (1 << 20) == 0 ? " (\(limit >> 20) MiB)" : limit % (1 << 10) == 0 ? " (\(limit >> 10) KiB)" : ""
+        return "the file is larger than the limit of \(limit) bytes\(rounded)"
+    }
+
     public var description: String { "\(call): \(reason)" }
 }

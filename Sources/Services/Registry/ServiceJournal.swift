@@ -150,7 +150,7 @@ final class ServiceJournal: Sendable {
                     throw SystemError("write \(path)", code: EINVAL)
                 }
                 guard !isNew || 2 * contents.entryBytes < fileBytes - Limits.lineBytes else {
-                    throw SystemError("write \(path)", code: EFBIG)
+                    throw SystemError("write \(path)", exceeding: fileBytes / 2)
                 }
                 try keep(changed, &contents)
             } catch {

@@ -8,7 +8,8 @@ import PatinaStore
 ///
 /// What must hold: each transaction does at a store what it does in plain SQLite; nothing that a peer sends is refused; at the end all
 /// stores have the same rows, and each of their cells is, to the type and the byte, what plain SQLite stored for one of its writers. Only
-/// what was dropped and came back may differ.
+/// what was dropped and came back may differ. After each schema change a store passes SQLite's integrity check, and has the same rows as a
+/// new store that gets them from it.
 public final class RandomCase {
     public enum Verdict: Hashable, Sendable {
         case held
@@ -27,7 +28,7 @@ public final class RandomCase {
         let plain: PlainDatabase
 
         init(_ release: SchemaHistory.Release, _ random: Random) throws {
-            (tables, dropped) = (release.tables, release.dropped)
+            (tables, dropped) = (release.tables.flatMap(\.withTwin), release.dropped.flatMap(\.withTwin))
             maker = StatementMaker(tables, random)
             plain = try PlainDatabase()
         }
@@ -53,6 +54,10 @@ public final class RandomCase {
     private var releases: [Release] = []
     /// The release whose schema each store has.
     private var installed: [Int] = []
+    /// An empty database for each release.
+    private var templates: [StoreTemplate] = []
+    /// Stores whose schema has changed and that were not compared with a new store yet.
+    private var uncompared: Set<Int> = []
     private var stores: [Store] = []
     private var readers: [StoreReader] = []
     private var anchors: [MemoryAnchor] = []
@@ -86,7 +91,7 @@ public final class RandomCase {
         self.seed = seed
         random = Random(seed: seed)
         var history = SchemaHistory(random.fork("schema"))
-        for _ in 0..<random.pick([0, 0, 0, 0, 1, 1, 2, 3]) { history.add() }
+        for _ in 0..<random.pick([0, 0, 0, 1, 1, 2, 2, 3]) { history.add() }
         for (number, release) in history.releases.enumerated() {
             releases.append(try Release(release, random.fork("statements", UInt64(number))))
         }
@@ -122,7 +127,6 @@ public final class RandomCase {
     private func path(_ number: Int, in folder: URL) -> String { folder.appendingPathComponent("\(number).db").path }
 
     private func run() throws -> Verdict {
-        var templates: [StoreTemplate] = []
         for release in releases {
             do { templates.append(try StoreTemplate(release.schema)) } catch { return .refused("\(error)") }
             try release.createTables()
@@ -149,7 +153,8 @@ public final class RandomCase {
         for number in stores.indices { while installed[number] < releases.count - 1 { try upgrade(number) } }
         try deliverAll(except: latecomer)
         for store in stores { while store.needsUpkeep { _ = try store.upkeep() } }
-        if let latecomer { try catchUp(latecomer, from: 0) }
+        for number in stores.indices { try compareWithJoiner(number) }
+        if let latecomer { try catchUp(stores[latecomer], named: "store \(latecomer)", from: 0, clock) }
         try judge()
         return .held
     }
@@ -172,14 +177,42 @@ public final class RandomCase {
     /// Gives a store the next schema, if it has not got the last.
     private func upgrade(_ number: Int) throws {
         guard installed[number] < releases.count - 1 else { return }
+        try compareWithJoiner(number)
         installed[number] += 1
         let release = releases[installed[number]]
         log.append("store \(number) gets schema \(installed[number])")
         _ = try stores[number].applySchema(release.schema, allowDestructive: true)
-        // The rest is done when something is merged.
-        if random.chance(70) { while stores[number].needsUpkeep { _ = try stores[number].upkeep() } }
+        // This includes PRAGMA integrity_check.
+        if let problem = try stores[number].verify().first { throw Problem(text: "verify after a schema change: \(problem)") }
+        uncompared.insert(number)
+        // In the other cases the store goes on with its upkeep unfinished, and is compared later.
+        if random.chance(70) { try compareWithJoiner(number) }
         // Rows from before hold the defaults of new columns.
         for table in release.tables { note(try rows(table, of: number), table) }
+    }
+
+    /// Finishes the upkeep of a store whose schema has changed, and compares it with a new store that gets all rows from it.
+    private func compareWithJoiner(_ number: Int) throws {
+        guard uncompared.remove(number) != nil else { return }
+        while stores[number].needsUpkeep { _ = try stores[number].upkeep() }
+        log.append("a new store joins store \(number)")
+        // It has its own clock, so that its waiting does not move the time of the others.
+        let time = ManualTime()
+        time.nanoseconds = clock.nanoseconds
+        var options = StoreOptions()
+        options.identity = ActorID(high: 9 << 56 | 0x4000, low: 0x8000_0000_0000_0000)
+        options.wallClock = { time.nanoseconds }
+        options.simulated = true
+        options.template = templates[installed[number]]
+        let joiner = try Store(.memory(name: "random-\(seed)-joiner"), options: options)
+        defer { joiner.close() }
+        _ = try joiner.applySchema(releases[installed[number]].schema)
+        try catchUp(joiner, named: "the new store", from: number, time)
+        let reader = try joiner.makeReader()
+        defer { reader.close() }
+        for table in releases[installed[number]].tables where !table.isLossy {
+            try compare(try rows(table, of: number), try rows(table) { try read($0, reader) }, table, "store \(number)", "the new store")
+        }
     }
 
     private func reopen(_ number: Int, _ template: StoreTemplate) throws {
@@ -257,7 +290,7 @@ public final class RandomCase {
             let columns = table.keys + table.values
             let names = columns.map(\.name).joined(separator: ", ")
             let marks = columns.map { _ in "?" }.joined(separator: ", ")
-            for row in try read("SELECT \(names) FROM \(table.name)", number) {
+            for row in try read("SELECT \(names) FROM \(table.name)", readers[number]) {
                 try plain.run(Statement("INSERT INTO \(table.name) (\(names)) VALUES (\(marks))", .positional(row)))
             }
         }
@@ -275,35 +308,32 @@ public final class RandomCase {
         if random.chance(20), let again = chunks.first { chunks.append(again) }
         let size = random.chance(50) ? max(chunks.count, 1) : 1
         for start in stride(from: 0, to: chunks.count, by: size) {
-            try apply(Array(chunks[start..<min(start + size, chunks.count)]), [], to: number)
+            try apply(Array(chunks[start..<min(start + size, chunks.count)]), [], to: stores[number], named: "store \(number)")
         }
     }
 
-    private func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], to number: Int) throws {
-        guard case .applied(_, let refused) = stores[number].perform(.apply(chunks: chunks, empties: empties)) else {
-            throw Problem(text: "store \(number) failed to merge")
+    private func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], to store: Store, named name: String) throws {
+        guard case .applied(_, let refused) = store.perform(.apply(chunks: chunks, empties: empties)) else {
+            throw Problem(text: "\(name) failed to merge")
         }
         if let first = refused.first(where: { !$0.reason.contains("has dropped") }) {
-            throw Problem(text: "store \(number) refuses a version: \(first.reason)")
+            throw Problem(text: "\(name) refuses a version: \(first.reason)")
         }
-        while stores[number].needsUpkeep { _ = try stores[number].upkeep() }
+        while store.needsUpkeep { _ = try store.upkeep() }
     }
 
     /// Brings everything to a store by way of another one, as sync does: again and again where something may be had from others.
-    private func catchUp(_ number: Int, from server: Int) throws {
+    private func catchUp(_ store: Store, named name: String, from server: Int, _ time: ManualTime) throws {
         for _ in 0..<4 {
-            try ask(server, for: number)
-            if stores[server].ledger.actors.allSatisfy({ actor in
-                stores[number].ledger[actor]?.complete == stores[server].ledger[actor]?.complete
-            }) {
-                return
-            }
-            clock.nanoseconds += 31_000_000_000
+            try ask(server, for: store, named: name)
+            let ledger = stores[server].ledger
+            if ledger.actors.allSatisfy({ store.ledger[$0]?.complete ?? IntervalSet() == ledger[$0]?.complete }) { return }
+            time.nanoseconds += 31_000_000_000
         }
-        throw Problem(text: "store \(number) does not get everything from store \(server)")
+        throw Problem(text: "\(name) does not get everything from store \(server)")
     }
 
-    private func ask(_ server: Int, for number: Int) throws {
+    private func ask(_ server: Int, for store: Store, named name: String) throws {
         var wants: [ReadRequest.Want] = stores.compactMap { store in
             stores[server].ledger[store.actor].map {
                 ReadRequest.Want.versions(store.actor, 1...max($0.complete.ranges.last?.upperBound ?? 1, 1))
@@ -314,22 +344,22 @@ public final class RandomCase {
             else {
                 throw Problem(text: "store \(server) cannot serve")
             }
-            try apply(chunks, empties, to: number)
+            try apply(chunks, empties, to: store, named: name)
             wants = rest
         }
     }
 
     // MARK: Comparisons
 
-    private func read(_ sql: String, _ number: Int) throws -> [[Value]] {
-        let cursor = try readers[number].prepare(Statement(sql))
+    private func read(_ sql: String, _ reader: StoreReader) throws -> [[Value]] {
+        let cursor = try reader.prepare(Statement(sql))
         defer { cursor.finish() }
         var rows: [[Value]] = []
         while let row = try cursor.next() { rows.append(row) }
         return rows
     }
 
-    private func rows(_ table: TableDefinition, of number: Int) throws -> Rows { try rows(table) { try read($0, number) } }
+    private func rows(_ table: TableDefinition, of number: Int) throws -> Rows { try rows(table) { try read($0, readers[number]) } }
 
     private func rows(_ table: TableDefinition, _ query: (String) throws -> [[Value]]) throws -> Rows {
         let columns = table.keys + table.columns.filter { !$0.isKey }

@@ -78,7 +78,7 @@ struct SchemaMaker {
         var column = TableDefinition.Column(name: name, taste: taste)
         var text = "\(name) \(type)"
         if random.chance(20), let other = table.values.randomElement(using: &random) {
-            column.isGenerated = true
+            column.source = other.name
             column.dependsOnTime = other.dependsOnTime
             text +=
                 random.pick([" GENERATED ALWAYS", ""])
@@ -108,7 +108,7 @@ struct SchemaMaker {
         return text
     }
 
-    private mutating func defaultValue(_ column: inout TableDefinition.Column, isStrict: Bool) -> String {
+    mutating func defaultValue(_ column: inout TableDefinition.Column, isStrict: Bool) -> String {
         if !isStrict || column.taste == .text || column.taste == .anything, random.chance(10) {
             column.dependsOnTime = true
             return random.pick(["CURRENT_TIMESTAMP", "(datetime('now'))", "(lower(hex(randomblob(8))))", "CURRENT_DATE"])

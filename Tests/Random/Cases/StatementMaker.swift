@@ -29,10 +29,15 @@ struct StatementMaker {
             let row = columns.map { literal(value($0)) }.joined(separator: ", ")
             return Transaction(statements: [Statement("INSERT INTO \(table.name) (\(names)) VALUES (\(row))")], makesKeysUp: true)
         }
+        if let table = tables.filter({ $0.twin != nil }).randomElement(using: &random), let twin = table.twin, random.chance(25) {
+            // In most cases SQLite copies records unchanged only into an empty table.
+            return Transaction(statements: [Statement("DELETE FROM \(table.name)"), copy(from: twin, into: table)])
+        }
         return Transaction(statements: (0..<(1 + random.below(4))).map { _ in statement(random.pick(tables)) })
     }
 
     private mutating func statement(_ table: TableDefinition) -> Statement {
+        if let twin = table.twin, random.chance(25) { return copy(from: twin, into: table) }
         switch random.below(10) {
         case 0...4: return insert(table)
         case 5...7: return update(table)
@@ -44,6 +49,16 @@ struct StatementMaker {
                 "UPDATE OR IGNORE \(table.name) SET \(table.keys[0].name) = \(literal(keyValue(table.keys[0]))), "
                     + "\(column.name) = \(literal(value(column))) WHERE \(condition(table))")
         }
+    }
+
+    /// For a plain `SELECT *`, SQLite copies the stored records, including those that lack an added column.
+    private mutating func copy(from source: String, into table: TableDefinition) -> Statement {
+        let verb = random.pick(["INSERT", "INSERT OR REPLACE", "INSERT OR IGNORE", "REPLACE"])
+        let names = table.columns.filter { !$0.isGenerated }.map(\.name).joined(separator: ", ")
+        // That shortcut skips CHECK constraints, and a store does not take it in every case in which plain SQLite does.
+        let isPlain = !table.columns.contains(where: \.isGenerated) && !table.sql[0].contains("CHECK")
+        if isPlain, random.chance(80) { return Statement("\(verb) INTO \(table.name) SELECT * FROM \(source)") }
+        return Statement("\(verb) INTO \(table.name) (\(names)) SELECT \(names) FROM \(source)")
     }
 
     private mutating func insert(_ table: TableDefinition) -> Statement {

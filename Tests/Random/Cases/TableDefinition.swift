@@ -12,10 +12,13 @@ struct TableDefinition {
         /// One of the values that plain SQLite may answer differently from one run to the next.
         var dependsOnTime = false
         var isKey = false
-        var isGenerated = false
+        /// The name of the column that this one is generated from.
+        var source: String?
         var isNotNull = false
         /// What a value for it should mostly be like.
         var taste = Taste.anything
+
+        var isGenerated: Bool { source != nil }
     }
 
     enum Taste { case integer, real, text, json, date, identifier, blob, anything }
@@ -34,6 +37,18 @@ struct TableDefinition {
     var indexes: [String] = []
     /// The table was dropped before: each node has what was written since it has the table again.
     var isLossy = false
+    /// The name of a table with the same definition. Statements copy rows between the two.
+    var twin: String?
+
+    /// This table, and its twin if it has one.
+    var withTwin: [TableDefinition] {
+        guard let twin else { return [self] }
+        var other = self
+        (other.name, other.twin, other.indexes) = (twin, name, [])
+        return [self, other]
+    }
+
+    var isStrict: Bool { options.contains("STRICT") }
 
     /// CREATE TABLE and CREATE INDEX.
     var sql: [String] {
@@ -42,6 +57,18 @@ struct TableDefinition {
 
     var keys: [Column] { columns.filter(\.isKey) }
     var values: [Column] { columns.filter { !$0.isKey && !$0.isGenerated } }
+
+    /// Marks each generated column as lossy or time-dependent if its source is.
+    mutating func inheritMarks() {
+        // A generated column may be the source of another one.
+        for _ in columns.indices {
+            for place in columns.indices {
+                guard let source = columns.first(where: { $0.name == columns[place].source }) else { continue }
+                if source.isLossy { columns[place].isLossy = true }
+                if source.dependsOnTime { columns[place].dependsOnTime = true }
+            }
+        }
+    }
 
     /// Moves a column with its definition.
     mutating func moveColumn(from place: Int, to target: Int) {

@@ -86,7 +86,7 @@ private struct ChangedRoutes {
         let column = routed - table.columns[..<routed].count { $0.isGenerated }
         var values = Set<RoutingValue>()
         for row in rows {
-            for image in [row.before, row.after].compactMap({ $0 }) + row.alternatives {
+            for image in [row.before, row.after].compactMap({ $0 }) {
                 if let value = RoutingValue(image[column]) { values.insert(value) }
             }
         }

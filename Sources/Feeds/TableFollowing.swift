@@ -119,12 +119,10 @@ extension ChangedRows {
                 }
             }
             for row in table.rows {
-                // A column that is younger than the row may have had its default, where SQLite shows NULL: what is in doubt is told.
-                let known = row.alternatives.isEmpty ? row.before : nil
                 if let before = row.before, row.after.map({ after in table.table.key.contains { before[$0] != after[$0] } }) ?? true {
-                    note(before, isDeleted: true, before: known)
+                    note(before, isDeleted: true, before: row.before)
                 }
-                if let after = row.after { note(after, isDeleted: false, before: known) }
+                if let after = row.after { note(after, isDeleted: false, before: row.before) }
             }
         }
         return zip(keys, rows).filter { $1.after == nil || $1.before != $1.after }.map(\.0)

@@ -56,7 +56,7 @@ struct ChangedRows {
         // Columns are numbered in the table as declared, and here without those that are generated.
         let places = columns.compactMap { column in changed.table.columns.firstIndex { $0 == schema.columns[column].name } }
         return changed.rows.filter { row in
-            guard let before = row.before, let after = row.after, row.alternatives.isEmpty else { return true }
+            guard let before = row.before, let after = row.after else { return true }
             return places.contains { before[$0] != after[$0] }
         }
     }
@@ -82,7 +82,7 @@ struct ChangedRows {
         let places = table.columns.indices.map { "?\($0 + 1)" }.joined(separator: ", ")
         let insert = try connection.statement("INSERT INTO \(QueryPlan.changedTable(table.name)) (\(columns)) VALUES (\(places))")
         for row in tables[index].rows {
-            let former = withFormerRows ? [row.before].compactMap { $0 } + row.alternatives : []
+            let former = withFormerRows ? [row.before].compactMap { $0 } : []
             for values in former + [row.after].compactMap({ $0 }) {
                 for (offset, value) in values.enumerated() { try insert.bind(Int32(offset + 1), value) }
                 try insert.run()

@@ -8,10 +8,10 @@ struct CaptureBuffer {
     enum Kind: Equatable {
         /// `payload`: the value of every column, in order; of an event that was taken back, nothing.
         case insert
-        /// `payload`: for each changed column `number << 1 | doubtful` and its new value.
+        /// `payload`: for each changed column its number and its new value.
         case update
         case delete
-        /// The row took another primary key. `payload`: for each column `number << 2 | doubtful << 1 | changed` and its new value.
+        /// The row took another primary key. `payload`: for each column `number << 1 | changed` and its new value.
         case move
         /// The next `count` events were taken back. They used up sequence numbers all the same, as many as they would have with their
         /// rows' clocks: so they stay, without their values.
@@ -104,7 +104,7 @@ struct CaptureBuffer {
         marks[number] = (events.count, bytes.count)
     }
 
-    /// Appends an event that was taken back: its keys, and which columns it changed, and whether to NULL.
+    /// Appends an event that was taken back: its keys, and which columns it changed.
     private mutating func appendUndone(_ event: Event, _ content: [UInt8], from offset: Int) {
         let start = bytes.count
         bytes.append(contentsOf: content[(event.key.lowerBound - offset)..<(event.newKey.upperBound - offset)])
@@ -113,12 +113,8 @@ struct CaptureBuffer {
             var position = event.payload.lowerBound - offset
             while position < event.payload.upperBound - offset {
                 appendVarint(Self.readVarint(content, &position), to: &bytes)
-                let value = Self.skipValue(content, &position)
-                if content[value.lowerBound] == ValueCodec.Tag.null.rawValue {
-                    ValueCodec.appendNull(to: &bytes)
-                } else {
-                    ValueCodec.append(integer: 0, to: &bytes)
-                }
+                _ = Self.skipValue(content, &position)
+                ValueCodec.appendNull(to: &bytes)
             }
         }
         append(
@@ -142,6 +138,12 @@ struct CaptureBuffer {
             var writer = EncodedValues(memory)
             for number in columns.indices {
                 let value = values.inserted(columns[number].hook).normalized(columns[number].affinity)
+                if columns[number].hasDefault, case .null = value, values.isMissingFromInserted(columns[number].hook) {
+                    bytes.append(contentsOf: writer.written)
+                    writer = EncodedValues(memory)
+                    appendShortRecordValue(number, of: table)
+                    continue
+                }
                 if value.contentBytes > limit { noteTooLarge(number, of: table) }
                 guard writer.written.count + value.encodedLimit > memory.count else {
                     writer.append(value)
@@ -153,6 +155,13 @@ struct CaptureBuffer {
             }
             bytes.append(contentsOf: writer.written)
         }
+    }
+
+    @inline(never)
+    private mutating func appendShortRecordValue(_ column: Int, of table: Table) {
+        let value = table.columns[column].shortRecordValue
+        if value.contentBytes > valueLimit { noteTooLarge(column, of: table) }
+        ValueCodec.append(value, to: &bytes)
     }
 
     /// As much as Swift puts on the stack.
@@ -202,9 +211,9 @@ struct CaptureBuffer {
 
     @inline(__always)
     private mutating func recordChange(_ values: HookValues, _ table: Table, _ number: Int) {
-        let (state, value) = values.change(number, of: table)
-        if state == .unchanged { return }
-        appendVarint(UInt64(number) << 1 | (state == .doubtful ? 1 : 0), to: &bytes)
+        let (isChanged, value) = values.change(number, of: table)
+        guard isChanged else { return }
+        appendVarint(UInt64(number), to: &bytes)
         append(value, number, of: table)
     }
 
@@ -213,8 +222,8 @@ struct CaptureBuffer {
         let newKey = appendKey(table, isNew: true) { values.updated($0) }
         let start = bytes.count
         for number in table.capture.indices {
-            let (state, value) = values.change(number, of: table)
-            appendVarint(UInt64(number) << 2 | (state == .doubtful ? 2 : 0) | (state == .unchanged ? 0 : 1), to: &bytes)
+            let (isChanged, value) = values.change(number, of: table)
+            appendVarint(UInt64(number) << 1 | (isChanged ? 1 : 0), to: &bytes)
             append(value, number, of: table)
         }
         append(

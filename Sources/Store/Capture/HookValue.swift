@@ -146,23 +146,31 @@ struct HookValues {
         oldKey(index).normalized(affinity).isEqual(updated(index).normalized(affinity))
     }
 
-    enum Change {
-        case unchanged, changed
-        /// SQLite shows NULL as the old value of a column that was added after the row was written, whatever its default. Whether
-        /// the row really held NULL is known when its clock is read.
-        case doubtful
-    }
-
     /// Whether an update changed a column, and the new value.
-    func change(_ number: Int, of table: Table) -> (Change, HookValue) {
+    func change(_ number: Int, of table: Table) -> (isChanged: Bool, value: HookValue) {
         let column = table.capture[number]
         let before = old(column.hook).normalized(column.affinity)
         let after = updated(column.hook).normalized(column.affinity)
-        if column.hasDefault, case .null = before, let defaultValue = table.columns[number].defaultValue {
-            if case .null = after { return (.doubtful, after) }
-            return (after.isEqual(defaultValue) ? .doubtful : .changed, after)
+        if column.hasDefault, case .null = before, isMissingFromOld(column.hook) {
+            return (!after.isEqual(table.columns[number].shortRecordValue), after)
         }
-        let isUnchanged = column.hook.oldReadsAsReal ? before.isSurelyEqual(after, column.affinity) : before.isEqual(after)
-        return (isUnchanged ? .unchanged : .changed, after)
+        return (!(column.hook.oldReadsAsReal ? before.isSurelyEqual(after, column.affinity) : before.isEqual(after)), after)
+    }
+}
+
+/// A short record is one that was stored before a column was added. The table shows the column's default for it, but the hook shows NULL.
+/// Short records reach the hook as old rows, and as new rows when `INSERT INTO a SELECT * FROM b` copies records unchanged.
+extension HookValues {
+    /// SQLite returns this one object wherever there is no value, and never for a stored NULL. `SQLiteTrial` verifies that.
+    nonisolated(unsafe) static let missingValue: OpaquePointer? = sqlite3_column_value(nil, 0)
+
+    func isMissingFromOld(_ index: HookIndexes) -> Bool {
+        var value: OpaquePointer?
+        return index.old >= 0 && sqlite3_preupdate_old(connection, index.old, &value) == SQLITE_OK && value == Self.missingValue
+    }
+
+    func isMissingFromInserted(_ index: HookIndexes) -> Bool {
+        var value: OpaquePointer?
+        return index.inserted >= 0 && sqlite3_preupdate_new(connection, index.inserted, &value) == SQLITE_OK && value == Self.missingValue
     }
 }

@@ -59,7 +59,8 @@ struct SQLiteHabits: Hashable {
         guard [.integer(3), .real(3)].contains(trial.wholeReal) else {
             throw refuse("the preupdate hook shows REAL columns in an unknown way")
         }
-        guard [.null, .text(SQLiteTrial.defaultText)].contains(trial.addedColumn) else {
+        let shortRecord: [Value] = [.integer(rowid), .null, .text(SQLiteTrial.defaultText)]
+        guard trial.copiedShortRecord == shortRecord, trial.deletedShortRecord == shortRecord else {
             throw refuse("the preupdate hook shows columns that were added in an unknown way")
         }
         guard trial.deletedRows == 2 else { throw refuse("the preupdate hook does not show each row that a DELETE removes") }

@@ -29,8 +29,10 @@ struct SQLiteTrial: Hashable {
     var runsTriggers = false
     /// A 3 in a REAL column.
     var wholeReal = Value.null
-    /// The old value of a column that was added after the row, with a default.
-    var addedColumn = Value.null
+    /// A row of `rowid`, a stored NULL and an added column, as capture reads it when the row is copied to another table and when it is
+    /// deleted. A value that the hook reports as missing counts as `defaultText`.
+    var copiedShortRecord: [Value] = []
+    var deletedShortRecord: [Value] = []
     /// Of two, by DELETE without WHERE.
     var deletedRows = 0
     /// A virtual table hears when a statement fails in the middle.
@@ -44,6 +46,7 @@ struct SQLiteTrial: Hashable {
         defer { connection.close() }
         var trial = SQLiteTrial()
         try trial.watchRows(connection)
+        try trial.watchShortRecord(connection)
         try trial.watchKey(connection)
         try trial.watchFailure(connection)
         try trial.ignoreChecks(connection)
@@ -71,11 +74,22 @@ struct SQLiteTrial: Hashable {
             (seen.old, seen.updated) = (updated.old, updated.new)
             if isWithoutRowid { withoutRowid = seen } else { withRowid = seen }
         }
-        try connection.execute("ALTER TABLE a ADD COLUMN z TEXT DEFAULT 'given'")
-        // The last one that is there.
-        addedColumn = try see("UPDATE a SET t = 'v'").old.last { $0 == .text(Self.defaultText) } ?? .null
         try connection.execute("INSERT INTO a (id) VALUES (12)")
         deletedRows = try see("DELETE FROM a").count
+    }
+
+    private mutating func watchShortRecord(_ connection: Connection) throws(StoreError) {
+        try connection.execute("CREATE TABLE f (id INTEGER PRIMARY KEY, n)")
+        try connection.execute("INSERT INTO f VALUES (\(Self.rowid), NULL)")
+        try connection.execute("ALTER TABLE f ADD COLUMN z TEXT DEFAULT 'given'")
+        try connection.execute("CREATE TABLE g (id INTEGER PRIMARY KEY, n, z TEXT DEFAULT 'given')")
+        let watcher = HookWatcher(connection.handle)
+        defer { watcher.stop() }
+        watcher.missing = .text(Self.defaultText)
+        try connection.execute("INSERT INTO g SELECT * FROM f")
+        copiedShortRecord = watcher.rows.new
+        try connection.execute("DELETE FROM f")
+        deletedShortRecord = watcher.rows.old
     }
 
     private mutating func watchKey(_ connection: Connection) throws(StoreError) {
@@ -145,6 +159,8 @@ private final class HookWatcher {
     }
 
     var rows = Rows()
+    /// What is noted for a column that the record lacks.
+    var missing = Value.null
     /// Asked before the first row.
     var willSee: (() -> Bool)?
     private let connection: OpaquePointer
@@ -175,7 +191,7 @@ private final class HookWatcher {
             var value: OpaquePointer?
             // An index that this SQLite has no column for.
             let code = read(connection, index, &value)
-            result.append(code == SQLITE_OK ? HookValue(value).copied : .null)
+            result.append(code != SQLITE_OK ? .null : value == HookValues.missingValue ? missing : HookValue(value).copied)
         }
         return result
     }

@@ -124,11 +124,8 @@ struct TransactionFolder {
         materialize(row)
         var position = payload.lowerBound
         while position < payload.upperBound {
-            let head = buffer.readVarint(&position)
-            let value = buffer.skipValue(&position)
-            let column = Int(head >> 1)
-            if head & 1 != 0, !isRealChange(row, column, value) { continue }
-            write(row, column, value)
+            let column = Int(buffer.readVarint(&position))
+            write(row, column, buffer.skipValue(&position))
         }
     }
 
@@ -157,9 +154,7 @@ struct TransactionFolder {
         while position < event.payload.upperBound {
             let head = buffer.readVarint(&position)
             let value = buffer.skipValue(&position)
-            let column = Int(head >> 2)
-            let isChanged = head & 1 != 0 && (head & 2 == 0 || isRealChange(old, column, value))
-            changes.append((column, isChanged, value))
+            changes.append((Int(head >> 1), head & 1 != 0, value))
         }
         delete(old)
         let new = try find(event.table, event.newKey, rowid: event.newRowid, isNewRow: true)
@@ -191,14 +186,6 @@ struct TransactionFolder {
         } else {
             result.rows[row].cells.insert(PendingRow.Cell(clock: clock, value: value), at: position)
         }
-    }
-
-    /// Settles a doubtful change (`HookValues.Change.doubtful`): a column without a cell was never written, so it held its default.
-    private func isRealChange(_ row: Int, _ column: Int, _ value: Range<Int>) -> Bool {
-        let wasWritten = result.rows[row].cells.contains { $0.clock.column == column }
-        let isNull = buffer.bytes[value.lowerBound] == ValueCodec.Tag.null.rawValue
-        // NULL over NULL, or the default over the default, is no change.
-        return isNull != wasWritten
     }
 
     /// Turns a plain insert into cells of its own.

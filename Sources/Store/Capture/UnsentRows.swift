@@ -64,7 +64,7 @@ struct UnsentRows {
                 continue
             }
             for cell in clock.cells where cell.site == store.ownSite {
-                appendVarint(UInt64(cell.column) << 1, to: &payload)
+                appendVarint(UInt64(cell.column), to: &payload)
                 rows.appendValue(Int32(1 + cell.column), to: &payload)
             }
             if !payload.isEmpty { try record(.update, rowid, payload) }

@@ -159,7 +159,6 @@ extension CommittedChanges {
             }
             tables.append(table)
         }
-        defaults = tables.map { $0.columns.map { _ in nil } }
         for _ in 0..<(try reader.readCount(limit: limit, of: "incomplete tables")) { incomplete.append(try reader.readString()) }
         for _ in 0..<(try reader.readCount(limit: limit, of: "origins")) {
             let end = try reader.readCount(limit: limit, of: "changes of a version")

@@ -31,7 +31,8 @@ final class ChangeRecorder {
     struct Followed {
         var table: CommittedChanges.Table
         var columns: [CaptureColumn]
-        var defaults: [Value?]
+        /// By column, what the table shows for a record that lacks it.
+        var shortRecordValues: [Value]
     }
 
     struct Mark {
@@ -67,7 +68,6 @@ final class ChangeRecorder {
         followed = tables
         changes = CommittedChanges()
         changes.tables = tables.map(\.table)
-        changes.defaults = tables.map(\.defaults)
         clear()
     }
 
@@ -187,8 +187,12 @@ final class ChangeRecorder {
         changes.entries.append(
             CommittedChanges.Entry(table: index, hasBefore: hasBefore, hasAfter: hasAfter, start: changes.bytes.count))
         if hasBefore {
-            for column in followed.columns {
+            for (place, column) in followed.columns.enumerated() {
                 var value = values.oldKey(column.hook)
+                if column.hasDefault, case .null = value, values.isMissingFromOld(column.hook) {
+                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    continue
+                }
                 if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
                     // It may be an integer that SQLite shows as REAL. A large one is not quite the one that the row had; and without a
                     // type nothing tells a REAL that stays from an integer that becomes it.
@@ -202,8 +206,12 @@ final class ChangeRecorder {
             }
         }
         if hasAfter {
-            for column in followed.columns {
+            for (place, column) in followed.columns.enumerated() {
                 let value = operation == SQLITE_INSERT ? values.inserted(column.hook) : values.updated(column.hook)
+                if column.hasDefault, case .null = value, operation == SQLITE_INSERT, values.isMissingFromInserted(column.hook) {
+                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    continue
+                }
                 value.normalized(column.affinity).append(to: &changes.bytes)
             }
         }

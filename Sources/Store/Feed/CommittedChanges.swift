@@ -27,8 +27,7 @@ public struct CommittedChanges: Sendable {
         public var before: [Value]?
         /// Nil for a row that was deleted.
         public var after: [Value]?
-        /// What else the row may have held before. SQLite shows NULL in place of a column's default where the column is younger than the
-        /// row, and does not say so.
+        /// Always empty, because `before` is exact. It remains for source compatibility.
         public var alternatives: [[Value]] = []
     }
 
@@ -57,8 +56,6 @@ public struct CommittedChanges: Sendable {
     public internal(set) var changesSchema = false
     var entries: [Entry] = []
     var bytes: [UInt8] = []
-    /// For each table the defaults that SQLite may hide, by column.
-    var defaults: [[Value?]] = []
 
     public init() {}
 
@@ -107,7 +104,6 @@ public struct CommittedChanges: Sendable {
             var row = Row(table: entry.table)
             if entry.hasBefore { row.before = Self.values(count, &reader) }
             if entry.hasAfter { row.after = Self.values(count, &reader) }
-            if let before = row.before { row.alternatives = alternatives(to: before, of: entry.table) }
             result.append(row)
         }
         return result
@@ -116,16 +112,6 @@ public struct CommittedChanges: Sendable {
     private static func values(_ count: Int, _ reader: inout ByteReader) -> [Value] {
         (0..<count).map { _ in
             do { return try ValueCodec.read(from: &reader) } catch { preconditionFailure("a change that was written just now is whole") }
-        }
-    }
-
-    /// A row lacks the columns that were added last: so there is one possibility for each column that may be the first of them.
-    private func alternatives(to before: [Value], of table: Int) -> [[Value]] {
-        let doubtful = before.indices.filter { before[$0] == .null && defaults[table][$0] != nil }
-        return doubtful.map { first in
-            var row = before
-            for column in doubtful where column >= first { row[column] = defaults[table][column] ?? .null }
-            return row
         }
     }
 }

@@ -22,16 +22,18 @@ extension Store {
         let numbering = try HookNumbering(shape)
         let columns = shape.columns.filter { $0.kind == .ordinary }
         let known = catalog.table(named: shape.name)
-        let defaults = columns.map { column in
-            known.flatMap { table in table.columns.first { folded($0.name) == folded(column.name) }?.defaultValue }
+        let defaults = DefaultValues()
+        let values = try columns.map { column throws(StoreError) in
+            if let known, let number = known.columnNumbers[column.name] { return known.columns[number].shortRecordValue }
+            return try defaults.shortRecordValue(of: column, in: shape)
         }
         let key = shape.keyColumns.map { column in columns.firstIndex { $0.number == column.number } ?? 0 }
         return ChangeRecorder.Followed(
             table: CommittedChanges.Table(name: shape.name, columns: columns.map(\.name), key: key),
-            columns: columns.map { column in
-                CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: false)
+            columns: zip(columns, values).map { column, value in
+                CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: value != .null)
             },
-            defaults: defaults)
+            shortRecordValues: values)
     }
 
     /// Commits, and tells the feed what the commit changed.

@@ -131,7 +131,8 @@ final class Catalog {
             columns.append(
                 Column(
                     name: column.name, hook: storage.indexes(of: column), affinity: shape.affinity(of: column),
-                    defaultValue: standard.value == .null ? nil : standard.value, writesDefault: standard.varies))
+                    defaultValue: standard.value == .null ? nil : standard.value, writesDefault: standard.varies,
+                    shortRecordValue: try defaults.shortRecordValue(of: column, in: shape)))
         }
         return TableDescription(
             id: id, name: shape.name, keying: shape.keying, keyColumns: keyColumns, columns: columns, recordNumbers: recordNumbers,

@@ -8,6 +8,28 @@ struct DefaultRow {
     let connection: Connection
     let shape: TableShape
 
+    /// Bytes that a row of defaults may take, and each value that is computed for it.
+    static let sizeLimit = 1 << 20
+
+    /// The first column whose default exceeds `sizeLimit`, alone or together with the defaults before it.
+    func oversizedColumn() throws(StoreError) -> ColumnShape? {
+        var total: Int64 = 0
+        for column in shape.columns where column.kind == .ordinary {
+            guard let text = column.defaultText else { continue }
+            do throws(StoreError) {
+                total += try connection.limitingValues(to: Self.sizeLimit) { () throws(StoreError) in
+                    try connection.integer("SELECT length(CAST(\(DefaultExpression(text).text) AS BLOB))")
+                }
+            } catch {
+                if error.isTooBig { return column }
+                // Any other problem with the expression is found by `failure()`.
+                if error.isFatal || error.isOutOfMemory { throw error }
+            }
+            if total > Self.sizeLimit { return column }
+        }
+        return nil
+    }
+
     /// SQLite's reason why there cannot be such a row; nil when there can.
     func failure() throws(StoreError) -> StoreError? { try failure(with: [:]) }
 
@@ -56,16 +78,18 @@ struct DefaultRow {
         // A key that an index or a generated column does not take says nothing about the defaults.
         for text in ["'k'", "'{}'", "'1'"] {
             let texts = (shape.keyColumns.map { key($0, text) } + columns.compactMap { values[$0] }).joined(separator: ", ")
-            try connection.execute("SAVEPOINT default_row")
+            try connection.execute("BEGIN")
+            // Some errors end the transaction by themselves.
+            defer { connection.rollBack() }
             do throws(StoreError) {
-                try connection.execute("INSERT OR ABORT INTO \(quoted(shape.name)) (\(names)) VALUES (\(texts))")
+                try connection.limitingValues(to: Self.sizeLimit) { () throws(StoreError) in
+                    try connection.execute("INSERT OR ABORT INTO \(quoted(shape.name)) (\(names)) VALUES (\(texts))")
+                }
                 reason = nil
             } catch {
-                if error.isFatal { throw error }
+                if error.isFatal || error.isOutOfMemory { throw error }
                 reason = reason ?? error
             }
-            try connection.execute("ROLLBACK TO default_row")
-            try connection.execute("RELEASE default_row")
             if reason == nil { return nil }
         }
         return reason
@@ -79,4 +103,18 @@ struct DefaultRow {
         case .text, .numeric, .blob: text
         }
     }
+}
+
+extension Connection {
+    /// Runs `body` while SQLite refuses to build a value or a record of more than `bytes`.
+    func limitingValues<Result>(to bytes: Int, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+        let former = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(clamping: bytes))
+        defer { sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, former) }
+        return try body()
+    }
+}
+
+extension StoreError {
+    /// A value or a record exceeds the limit of the connection.
+    var isTooBig: Bool { if case .sqlite(SQLITE_TOOBIG, _, _) = self { true } else { false } }
 }

@@ -19,21 +19,54 @@ final class DefaultValues {
         let text: String
         let affinity: Affinity
         let isNotNull: Bool
+
+        /// Nil when the default is NULL.
+        init?(_ column: ColumnShape, in shape: TableShape) {
+            guard let text = column.defaultText, folded(text) != "null", column.kind == .ordinary else { return nil }
+            (self.text, affinity, isNotNull) = (text, shape.affinity(of: column), column.isNotNull)
+        }
     }
 
     private var known: [Clause: ColumnDefault] = [:]
+    private var knownOfShortRecords: [Clause: Value] = [:]
     /// Made when it is first needed.
     private var scratch: Connection?
 
     deinit { scratch?.close() }
 
     func value(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> ColumnDefault {
-        guard let text = column.defaultText, folded(text) != "null", column.kind == .ordinary else { return .null }
-        let clause = Clause(text: text, affinity: shape.affinity(of: column), isNotNull: column.isNotNull)
+        guard let clause = Clause(column, in: shape) else { return .null }
         if let found = known[clause] { return found }
         let found = try find(clause)
         known[clause] = found
         return found
+    }
+
+    /// What the table shows for a record that was stored before the column was added. SQLite does not evaluate the default for such a
+    /// record: it converts the text of a literal, and reads NULL for other expressions. So this may differ from `value(of:in:)`.
+    func shortRecordValue(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> Value {
+        guard let clause = Clause(column, in: shape) else { return .null }
+        if let found = knownOfShortRecords[clause] { return found }
+        let found = try probe(
+            "CREATE TABLE probe (other)",
+            "INSERT INTO probe DEFAULT VALUES",
+            "ALTER TABLE probe ADD COLUMN value \(clause.affinity.typeName) DEFAULT \(DefaultExpression(clause.text).text)")
+        knownOfShortRecords[clause] = found
+        return found
+    }
+
+    /// True when records may lack the column: they then read as its default, in this SQLite and in any other that may open the file.
+    func suitsShortRecords(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
+        guard let clause = Clause(column, in: shape) else { return true }
+        guard DefaultExpression(clause.text).isLiteral else { return false }
+        let inserted = try value(of: column, in: shape).value
+        guard try shortRecordValue(of: column, in: shape).isIdentical(to: inserted) else { return false }
+        // SQLite 3.40 misreads these three kinds of literals, although later versions pass the comparison above.
+        let word = folded(clause.text).drop { $0 == "-" || $0 == "+" }
+        if word.hasPrefix("0x") { return Int32(word.dropFirst(2), radix: 16) != nil }
+        if word == "true" || word == "false" { return clause.affinity != .text }
+        if case .real(let number) = inserted, clause.affinity == .blob { return number != number.rounded() }
+        return true
     }
 
     /// True when the default is another value each time, also within one statement.
@@ -67,22 +100,24 @@ final class DefaultValues {
 
     /// NULL for what SQLite cannot evaluate: then no row can take the default, and none has it.
     private func evaluate(_ expression: String, _ affinity: Affinity) throws(StoreError) -> Value {
+        try probe("CREATE TABLE probe (value \(affinity.typeName) DEFAULT \(expression))", "INSERT INTO probe DEFAULT VALUES")
+    }
+
+    /// Runs statements that create the table `probe` with one row, and returns its column `value`. NULL when SQLite refuses one of them.
+    private func probe(_ statements: String...) throws(StoreError) -> Value {
         let scratch = try open()
-        do throws(StoreError) {
-            try scratch.execute("CREATE TABLE probe (value \(affinity.typeName) DEFAULT \(expression))")
-        } catch {
-            if error.isFatal { throw error }
-            return .null
-        }
         var value = Value.null
         do throws(StoreError) {
-            try scratch.execute("INSERT INTO probe DEFAULT VALUES")
-            let row = try scratch.prepareUncached("SELECT value FROM probe")
-            if try row.step() { value = row.value(0) }
+            // A larger value could not be replicated.
+            try scratch.limitingValues(to: Limits().valueBytes) { () throws(StoreError) in
+                for statement in statements { try scratch.execute(statement) }
+                let row = try scratch.prepareUncached("SELECT value FROM probe")
+                if try row.step() { value = row.value(0) }
+            }
         } catch {
-            if error.isFatal { throw error }
+            if error.isFatal || error.isOutOfMemory { throw error }
         }
-        try scratch.execute("DROP TABLE probe")
+        try scratch.execute("DROP TABLE IF EXISTS probe")
         return value
     }
 

@@ -36,7 +36,7 @@ struct HookIndexes: Hashable {
 struct CaptureColumn {
     let hook: HookIndexes
     let affinity: Affinity
-    /// The column has a default other than NULL.
+    /// A record that lacks the column does not read as NULL (`Column.shortRecordValue`).
     let hasDefault: Bool
 }
 
@@ -58,6 +58,8 @@ struct Column {
     /// SQLite would take another value than `defaultValue` (a time, a random number) for a column that an INSERT leaves out. So
     /// `TableStatements.insert` writes `defaultValue`, or NULL, where it is not told a value.
     var writesDefault = false
+    /// What the table shows for a record that was stored before the column was added.
+    var shortRecordValue = Value.null
 }
 
 /// A replicated table: what capture, merge and sync need to know of it, and its compiled statements.

@@ -46,7 +46,7 @@ struct TableDescription: Sendable {
         self.keyColumns = keyColumns
         self.columns = columns
         keyCapture = keyColumns.map { CaptureColumn(hook: $0.hook, affinity: $0.affinity, hasDefault: false) }
-        capture = columns.map { CaptureColumn(hook: $0.hook, affinity: $0.affinity, hasDefault: $0.defaultValue != nil) }
+        capture = columns.map { CaptureColumn(hook: $0.hook, affinity: $0.affinity, hasDefault: $0.shortRecordValue != .null) }
         wireName = ChangesetWriter.encodedName(name)
         wireColumns = columns.map { ChangesetWriter.encodedName($0.name) }
         allWireColumns = Array(wireColumns.joined())

@@ -61,7 +61,8 @@ public enum SchemaFiles {
     private static func read(_ path: String) throws(AgentError) -> SchemaFile {
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try Files.read(path, limit: fileBytes) } catch {
-            let reason = error.code == EFBIG ? "has more than \(fileBytes) bytes" : "cannot be read: \(error.reason)"
+            let tooLarge = "is larger than \(fileBytes >> 20) MiB, the limit for a schema file; split it into several files"
+            let reason = error.code == EFBIG ? tooLarge : "cannot be read: \(error.reason)"
             throw .schema(reason: "\(path): the file \(reason)")
         }
         do throws(SavedText.Mistake) { return SchemaFile(path: path, text: try SavedText.decode(bytes)) } catch {

@@ -3,7 +3,7 @@ import PatinaLogging
 import PatinaRuntime
 import PatinaStore
 
-/// What becomes of a start whose schema files cannot be applied. It ends, but in Corrosion's place: there the log says it and the agent
+/// What becomes of a start whose schema files are missing or invalid. It ends, but in Corrosion's place: there the log says it and the agent
 /// runs with the tables that it has, and installers count on bringing the files later.
 struct StartSchema: Sendable {
     let database: AgentConfiguration.Database

@@ -18,8 +18,6 @@ public enum Files {
         // One more than the file has, so that its end is seen without another round.
         var room = min(max(4_096, Int(status.st_size) + 1), limit + 1)
         while true {
-            let filled = result.count
-            result.reserveCapacity(filled + room)
             var count = 0
             result += [UInt8](unsafeUninitializedCapacity: room) { buffer, initialized in
                 count = Glibc.read(descriptor, buffer.baseAddress, room)

@@ -29,7 +29,7 @@ public final class NodeRuntime: AgentBackend {
     /// The address that other nodes reach this one at.
     public var gossipAddress: Address { driver.address.withLock { $0 } ?? transport.localAddress }
     private let configuration: RuntimeConfiguration
-    private let logger: Logger
+    let logger: Logger
     let driver: NodeDriver
     private let transport: any Transport
     let writer: WriterThread
@@ -79,7 +79,8 @@ public final class NodeRuntime: AgentBackend {
     /// Opens the database, applies the schema, binds the socket and starts the node.
     ///
     /// - Throws: `StoreError` for the database and the schema, `QUICError` for the socket and its certificates,
-    ///   `RuntimeError` for the rest. Nothing is left open then.
+    ///   `RuntimeError` for the rest. Nothing is left open then. If valid schema files cannot be applied to a database that already has
+    ///   replicated tables, the node starts with those tables and reports the failure among its problems.
     public static func start(_ configuration: RuntimeConfiguration, logger: Logger) async throws -> NodeRuntime {
         var quic = configuration.quic
         quic.limits = configuration.limits
@@ -118,14 +119,7 @@ public final class NodeRuntime: AgentBackend {
             let loop = try configuration.loop ?? EventLoop.start(named: "patina-node")
             if configuration.loop == nil { ownLoop = loop }
             let cluster = try await opened.writer.cluster(configured: configuration.cluster, logger: logger)
-            let schema = configuration.schema
-            let allowDestructive = configuration.allowDestructiveSchema
-            var applied = SchemaReport()
-            if !schema.isEmpty {
-                applied = try await opened.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-                    try store.applySchema(schema, allowDestructive: allowDestructive)
-                }
-            }
+            let (applied, schemaFailure) = try await opened.writer.applySchemaAtStart(configuration, logger: logger)
             let driver = NodeDriver(configuration, loop: loop, logger: logger)
             let transport = try await binding(loop, { [weak driver] in driver?.arrived($0) }, logger)
             let address = configuration.advertisedAddress(
@@ -157,7 +151,7 @@ public final class NodeRuntime: AgentBackend {
                 fatal: fatal, driver: driver,
                 transport: transport, checkpoints: checkpoints, recorder: recorder, ownLoop: ownLoop,
                 logger: logger
-            ).reporting()
+            ).noting(schemaFailure).reporting()
         } catch {
             await ownLoop?.stop()
             _ = await readers.close(atMost: Patience.readers)
@@ -280,7 +274,7 @@ public final class NodeRuntime: AgentBackend {
     public func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool = false) async throws(StoreError) -> SchemaReport {
         let driver = driver
         return try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-            let report = try store.applySchema(files, allowDestructive: allowDestructive)
+            let report = try self.applySchema(files, allowDestructive: allowDestructive, to: store)
             if let adoption = report.adoption { driver.loop.execute { driver.adopted(adoption) } }
             return report
         }

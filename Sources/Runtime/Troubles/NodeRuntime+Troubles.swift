@@ -13,6 +13,7 @@ final class TroubleKeeper: Sendable {
     let watch: Mutex<TroubleWatch>
     /// What the doors have to say.
     let others = Mutex(Others())
+    let schemaFailure = Mutex<SchemaFailure?>(nil)
     private let watchdog: Watchdog
     private let path: String?
 
@@ -28,6 +29,7 @@ final class TroubleKeeper: Sendable {
         // Its seconds change, and nothing else.
         look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
         look.symptoms += others.withLock { $0 }.symptoms()
+        if let failure = schemaFailure.withLock({ $0 }) { look.symptoms.append(failure.symptom) }
         if let path, let free = Files.freeBytes(at: path) { look.disk = (path, free) }
         return (watch.withLock { [look] in $0.take(look) }, look.disk?.free)
     }

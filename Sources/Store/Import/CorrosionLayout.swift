@@ -127,7 +127,7 @@ struct CorrosionLayout {
     private mutating func add(_ shape: TableShape) throws(StoreError) {
         let text = ([shape.sql] + shape.createdIndexes.compactMap(\.sql)).joined(separator: "\n;")
         let script = try SchemaScript.judge([SchemaFile(path: "the definition of \(shape.name)", text: text)])
-        guard script.refusal == nil, let declaration = script.tables.first else {
+        guard script.refusal?.isOnlyOfLookalikes ?? true, let declaration = script.tables.first else {
             let reason = refusal("table '\(shape.name)' cannot be replicated as it is\n\(script.refusal?.description ?? text)")
             unfit.append((name: shape.name, refusal: reason))
             return

@@ -52,6 +52,14 @@ struct SchemaFaults {
         violationSources.append(source)
     }
 
+    mutating func refuseLookalikes(_ place: Place) {
+        let table = statement(place).kind == .createTable ? statement(place).name : nil
+        for lookalike in Lookalike.all(in: text(place)) {
+            refuse(place, offset: lookalike.offset, table: table, lookalike.message)
+            violations[violations.count - 1].isLookalike = true
+        }
+    }
+
     mutating func remove(_ place: Place) { replacements[place] = "" }
 
     /// Puts other text in the place of a statement, unless it says the same.

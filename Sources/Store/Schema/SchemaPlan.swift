@@ -57,9 +57,10 @@ struct SchemaPlan {
         if !isReplicated { try checkAdoption(table, present) }
         var plan = TablePlan(table: table, isAdopted: !isReplicated, allowsDestruction: allowDestructive && isReplicated)
         plan.change = try TableChange(table, present, defaults, allowDestructive: plan.allowsDestruction)
-        let (old, new) = (present.createdIndexes, table.shape.createdIndexes)
-        plan.droppedIndexes = old.filter { index in !new.contains { $0.isSame(as: index, of: present) } }
-        plan.createdIndexes = new.filter { index in !old.contains { $0.isSame(as: index, of: present) } }
+        let old = present.createdIndexes.map { (index: $0, meaning: $0.meaning(in: present)) }
+        let new = table.shape.createdIndexes.map { (index: $0, meaning: $0.meaning(in: table.shape)) }
+        plan.droppedIndexes = old.filter { each in !new.contains { $0.meaning == each.meaning } }.map(\.index)
+        plan.createdIndexes = new.filter { each in !old.contains { $0.meaning == each.meaning } }.map(\.index)
         return plan
     }
 

@@ -53,6 +53,7 @@ struct SchemaReader {
                 places += source.statements.indices.map { Place(source: number, statement: $0) }
             }
         }
+        for place in places { faults.refuseLookalikes(place) }
         refuseUnsupported(places)
         // An index may stand before its table.
         var early: [Place] = []

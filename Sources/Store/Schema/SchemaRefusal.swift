@@ -9,6 +9,8 @@ public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
         public var table: String?
         /// What is wrong, why, and what to do.
         public var message: String
+        /// It is about a `Lookalike`.
+        var isLookalike = false
     }
 
     /// A statement that is accepted in the place of a refused one.
@@ -25,6 +27,9 @@ public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
     public var violations: [Violation]
     /// In the same order.
     public var rewrites: [Rewrite]
+
+    /// The tables can be replicated, although their names are probably not the intended ones.
+    var isOnlyOfLookalikes: Bool { violations.allSatisfy(\.isLookalike) }
 
     /// What `description` shows of each kind, so that an answer or a log line stays readable. `patina schema check` shows all.
     public static let shownViolations = 200

@@ -198,7 +198,17 @@ struct SchemaRules {
 
     private mutating func checkDefaultRow() throws(StoreError) {
         let row = DefaultRow(connection: connection, shape: shape)
+        let limit = "\(DefaultRow.sizeLimit >> 20) MiB, the limit for the default values of a table"
+        if let column = try row.oversizedColumn() {
+            return find(
+                "the default of column '\(column.name)' of table '\(name)' needs more than \(limit): write large values with INSERT",
+                column: column.name)
+        }
         guard let reason = try row.failure() else { return }
+        if reason.isTooBig {
+            return find(
+                "a row of defaults in table '\(name)' needs more than \(limit): make its generated columns and index expressions smaller")
+        }
         let repair = try row.repair()
         // What fails with any default does not fail because of them. Constraints depend on the row, and a merged one that SQLite does
         // not take waits by itself; an error is one for every row.

@@ -6,33 +6,26 @@ extension Store {
     func alter(
         _ plan: SchemaPlan.TablePlan, _ change: TableChange, _ script: SchemaScript, _ report: inout SchemaReport
     ) throws(StoreError) -> [IndexShape] {
-        let (table, shape, isReplicated) = (plan.table, plan.table.shape, !plan.isAdopted)
+        let (shape, isReplicated) = (plan.table.shape, !plan.isAdopted)
         if isReplicated { try dropGuards(change.present.name) }
-        let text = change.movesRows || plan.movesRowByRow ? nil : try Redefinition(of: change.present, as: shape)?.text
+        let redefinition = plan.movesRowByRow ? nil : try Redefinition(of: change.present, as: shape)
         var missing = plan.createdIndexes
-        if text == nil || change.changesIndexes {
-            for index in change.present.createdIndexes { try connection.execute("DROP INDEX IF EXISTS \(quoted(index.name))") }
-            missing = shape.createdIndexes
-        }
-        if let text {
-            try redefine(change.present.name, text)
+        var triggers: [(name: String, sql: String)] = []
+        if let redefinition {
+            try redefine(change.present.name, redefinition.text)
         } else {
-            let old = try putAside(change.present.name)
-            try run(shape.sql, at: (table.file, table.line))
-            let move = try RowMove(into: table, from: change.present, named: old)
-            var converted = change.converted
-            if plan.movesRowByRow {
-                try make(missing, of: table, script)
-                missing = []
-                try move.runRowByRow(connection, orRefuse: plan.adviceForRows)
-                converted = shape.columns.filter { $0.kind == .ordinary && $0.keyPosition == 0 }.map(\.name)
-                converted.removeAll { change.present.column(named: $0)?.kind != .ordinary }
-            } else {
-                try move.run(connection)
-            }
-            if isReplicated { report.rebuiltTables.append(.init(table: shape.name, old: old, columns: converted)) }
+            triggers = try connection.foreignTriggers(on: change.present.name)
+            missing = try rebuild(plan, change, script, &report)
         }
-        if isReplicated { try noteChange(shape, change, hasMoved: text == nil) }
+        if isReplicated { try noteChange(shape, change, hasMoved: redefinition == nil) }
+        for trigger in triggers {
+            guard change.dropped.isEmpty else {
+                // If it named a dropped column, every write to the table would fail.
+                report.notes.append("the trigger \(trigger.name) was dropped, because table \(shape.name) lost columns")
+                continue
+            }
+            try connection.execute(trigger.sql)
+        }
         report.addedColumns += change.added.map { "\(shape.name).\($0.name)" }
         report.droppedColumns += change.dropped.map { "\(shape.name).\($0)" }
         report.changedColumns += change.changed.map { "\(shape.name).\($0)" }
@@ -40,8 +33,32 @@ extension Store {
         return missing
     }
 
+    /// Moves the rows into a new table with the declared definition. Returns the indexes that still have to be created.
+    private func rebuild(
+        _ plan: SchemaPlan.TablePlan, _ change: TableChange, _ script: SchemaScript, _ report: inout SchemaReport
+    ) throws(StoreError) -> [IndexShape] {
+        let (table, shape) = (plan.table, plan.table.shape)
+        let old = try putAside(change.present.name)
+        try run(shape.sql, at: (table.file, table.line))
+        if TableMeaning(shape).hasAutoincrement {
+            // The counter went with the old table. It may be above every key that is left.
+            try connection.execute("UPDATE sqlite_sequence SET name = \(quotedText(shape.name)) WHERE name = \(quotedText(old))")
+        }
+        let move = try RowMove(into: table, from: change.present, named: old)
+        var converted = change.converted
+        if plan.movesRowByRow {
+            try make(shape.createdIndexes, of: table, script)
+            try move.runRowByRow(connection, orRefuse: plan.adviceForRows)
+            converted = shape.replicatedColumns.map(\.name).filter { change.present.column(named: $0)?.kind == .ordinary }
+        } else {
+            try move.run(connection)
+        }
+        if !plan.isAdopted { report.rebuiltTables.append(.init(table: shape.name, old: old, columns: converted)) }
+        return plan.movesRowByRow ? [] : shape.createdIndexes
+    }
+
     /// Exchanges the text of a definition, as sqlite.org/lang_altertable.html (section 7) says: the cost does not depend on the rows.
-    private func redefine(_ table: String, _ sql: String) throws(StoreError) {
+    func redefine(_ table: String, _ sql: String) throws(StoreError) {
         try connection.editSchema { () throws(StoreError) in
             let update = try connection.prepareUncached("UPDATE sqlite_schema SET sql = ?1 WHERE type = 'table' AND name = ?2")
             try update.bind(1, text: sql)
@@ -63,49 +80,5 @@ extension Store {
         }
         if !change.dropped.isEmpty { try SchemaBookkeeping.addCleanup(connection, kind: .sweepClocks, name: shape.name) }
         if !change.redefaulted.isEmpty { try applyDefaults(of: change.redefaulted, shape) }
-    }
-}
-
-/// The text of a declaration that can take the place of that of a table without a look at its rows.
-private struct Redefinition {
-    let text: String
-
-    /// Nil when the rows are not stored as such a table would store them.
-    init?(of present: TableShape, as declared: TableShape) throws(StoreError) {
-        text = Self.rename(declared, as: present.name)
-        let scratch = try Connection.scratch()
-        defer { scratch.close() }
-        try scratch.execute(text)
-        guard let shape = try scratch.shape(of: present.name) else { return nil }
-        let (old, new) = (Self.layout(present), Self.layout(shape))
-        guard new.starts(with: old),
-            new.count - old.count
-                == shape.columns.count(where: { column in
-                    column.kind == .ordinary && present.column(named: column.name) == nil
-                })
-        else { return nil }
-        guard Self.ownIndexes(present) == Self.ownIndexes(shape) else { return nil }
-    }
-
-    private static func rename(_ declared: TableShape, as name: String) -> String {
-        let text = Array(declared.sql.utf8)
-        return "CREATE TABLE \(quoted(name)) (\(String(decoding: text[TableSyntax(text).start...], as: UTF8.self))"
-    }
-
-    private struct StoredColumn: Equatable {
-        var name: String
-        var affinity: Affinity
-        var kind: ColumnShape.Kind
-    }
-
-    private static func layout(_ shape: TableShape) -> [StoredColumn] {
-        shape.columns.filter { $0.kind != .virtualGenerated }.map {
-            StoredColumn(name: folded($0.name), affinity: shape.affinity(of: $0), kind: $0.kind)
-        }
-    }
-
-    /// Those that SQLite makes for constraints, and finds by the order of the constraints.
-    private static func ownIndexes(_ shape: TableShape) -> [[String]] {
-        shape.indexes.filter { $0.origin != .created }.map { [folded($0.name), $0.entries] }
     }
 }

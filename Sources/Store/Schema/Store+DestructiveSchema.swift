@@ -6,7 +6,6 @@ extension Store {
     func dropTable(_ name: String, _ report: inout SchemaReport) throws(StoreError) {
         let id = try tableID(name)
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { try dropGuards(part) }
-        for index in try connection.shape(of: name)?.createdIndexes ?? [] { try connection.execute("DROP INDEX \(quoted(index.name))") }
         for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try putAside(part) }
         // Its number stays, so that key lists can still be read.
         try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(id)")
@@ -34,13 +33,25 @@ extension Store {
         try connection.integer("SELECT coalesce(max(seq), 0) + 1 FROM sqlite_sequence WHERE name = '__patina_cleanup'")
     }
 
-    /// Renames a table to a name of ours and has `upkeep` clear it away. Returns the name.
+    /// Renames a table to a name of ours and has `upkeep` clear it away. Drops its indexes and the triggers of other programs. Returns the
+    /// new name.
     func putAside(_ name: String) throws(StoreError) -> String {
+        if let shape = try connection.shape(of: name) {
+            for index in shape.createdIndexes { try connection.execute("DROP INDEX \(quoted(index.name))") }
+            // They would fire when the table is emptied.
+            for trigger in shape.triggers { try connection.execute("DROP TRIGGER \(quoted(trigger))") }
+            // A CHECK may name its table, and the legacy rename does not rewrite it.
+            var editor = TableEditor(Array(shape.sql.utf8))
+            for clause in editor.syntax.definitions.flatMap(\.clauses) where clause.kind == .check {
+                editor.replace(clause.keyword.lowerBound..<clause.range.upperBound, by: "CHECK (1)")
+            }
+            if !editor.isUnchanged { try redefine(shape.name, String(decoding: editor.result(), as: UTF8.self)) }
+        }
         let aside = "\(Self.discardedPrefix)\(try nextCleanupNumber())"
         // Views of other programs are not to follow the table to its new name.
         try connection.execute("PRAGMA legacy_alter_table = ON")
+        defer { try? connection.execute("PRAGMA legacy_alter_table = OFF") }
         try connection.execute("ALTER TABLE \(quoted(name)) RENAME TO \(quoted(aside))")
-        try connection.execute("PRAGMA legacy_alter_table = OFF")
         try SchemaBookkeeping.addCleanup(connection, kind: .emptyTable, name: aside)
         return aside
     }
@@ -69,7 +80,8 @@ extension Store {
             let row =
                 shape.keying == .packedKey
                 ? keys.enumerated().map { "\(quoted($1)) = ?\($0 + 2)" }.joined(separator: " AND ") : "\(rowid) = ?2"
-            let update = try connection.prepareUncached("UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row)")
+            // As in a merge, a CHECK does not apply.
+            let update = try connection.prepareForMerge("UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row)")
             let records = try connection.prepareUncached("SELECT key, clock FROM \(quoted(Table.clockTable(of: shape.name)))")
             while try records.step() {
                 let clock = try clocks.decode(records.blob(1)[...], before).clock

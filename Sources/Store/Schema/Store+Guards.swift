@@ -118,6 +118,19 @@ extension Connection {
         for event in GuardedEvent.allCases { try execute(Self.guardText(event, table)) }
     }
 
+    /// The triggers that other programs have created on a table.
+    func foreignTriggers(on table: String) throws(StoreError) -> [(name: String, sql: String)] {
+        let rows = try prepareUncached(
+            """
+            SELECT name, sql FROM sqlite_schema
+            WHERE type = 'trigger' AND tbl_name = ?1 COLLATE NOCASE AND instr(name, '\(Table.reservedInfix)') = 0 ORDER BY rowid
+            """)
+        try rows.bind(1, text: table)
+        var triggers: [(name: String, sql: String)] = []
+        while try rows.step() { triggers.append((rows.text(0), rows.text(1))) }
+        return triggers
+    }
+
     private static func guardText(_ event: GuardedEvent, _ table: String) -> String {
         """
         CREATE TRIGGER \(quoted(event.guardName(of: table))) BEFORE \(event.rawValue.uppercased()) ON \(quoted(table))

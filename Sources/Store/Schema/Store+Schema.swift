@@ -21,9 +21,17 @@ extension Store {
         return report
     }
 
+    /// True when `applySchema` failed with this error on files that are valid in themselves, and the store can go on with its tables.
+    package func canContinue(afterSchemaError error: StoreError) -> Bool {
+        guard (try? checkUsable()) != nil, !error.isFatal, !catalog.tables.isEmpty else { return false }
+        // Earlier releases accepted such files, and an upgrade must not stop an agent.
+        if case .refusedSchema(let refusal) = error { return refusal.isOnlyOfLookalikes }
+        return true
+    }
+
     private func applySparingly(_ plan: SchemaPlan, _ script: SchemaScript) throws(StoreError) -> SchemaReport {
         guard canSpare else { return try apply(plan, script) }
-        // A table may be larger than the memory, and an agent that cannot apply its schema does not start.
+        // A table may be larger than the memory.
         return try sparingMemory { () throws(StoreError) in try apply(plan, script) }
     }
 
@@ -50,12 +58,12 @@ extension Store {
                 report.notes += notes
                 return report
             } catch {
+                // This frees the disk space that the failed transaction took in the log.
+                if error.isOutOfSpace { _ = try? moveLog() }
                 let moved = error.isOutOfSpace ? plan.tables.filter { $0.movesColumnsAlone } : []
                 if !moved.isEmpty {
-                    // An agent that cannot apply its schema does not start, and the rows are whole as they are.
+                    // The other changes can still be applied, and the rows are complete in the old order.
                     plan.tables.removeAll { $0.movesColumnsAlone }
-                    // What the copy has left behind in the log goes when the next commit begins that anew.
-                    _ = try? moveLog()
                     notes += moved.map { table in
                         "the columns of table \(table.table.shape.name) are not in their declared order, and there is no room to copy its "
                             + "rows: name the columns in INSERT, make room, and reload the schema"

@@ -16,10 +16,6 @@ struct TableChange {
     private(set) var changesConstraints = false
     /// Columns that both have stand in another order: INSERT without names and SELECT * go by it, so it has to be the same on all nodes.
     private(set) var changesOrder = false
-    /// Indexes of the table may have to order its rows otherwise.
-    private(set) var changesIndexes = false
-    /// The rows have to move to a new table; otherwise only the text of its definition changes.
-    private(set) var movesRows = false
 
     var isEmpty: Bool { !changesOrder && changesNothingElse }
     var changesOrderAlone: Bool { changesOrder && changesNothingElse }
@@ -38,7 +34,6 @@ struct TableChange {
                             + "to lose its data here, \(Self.advice)")
                 }
                 dropped.append(column.name)
-                if column.kind != .virtualGenerated { movesRows = true }
                 continue
             }
             let name = folded(column.name)
@@ -59,7 +54,6 @@ struct TableChange {
             }
         }
         added = declared.columns.filter { present.column(named: $0.name) == nil }
-        if !added.allSatisfy(\.canBeAdded) { movesRows = true }
         changesConstraints = before.constraints != after.constraints
         changesOrder =
             present.columns.map { folded($0.name) }.filter { declared.column(named: $0) != nil }
@@ -99,50 +93,30 @@ struct TableChange {
     ) throws(StoreError) -> String? {
         var isChanged = false
         var difference: String?
-        let isStored = old.kind != .virtualGenerated
         if oldMeaning.type != newMeaning.type {
             isChanged = true
             // A STRICT table takes values of exactly its types.
             if present.affinity(of: old) != declared.affinity(of: new) || present.isStrict {
                 converted.append(new.name)
-                if isStored { movesRows = true }
                 if old.kind == .ordinary { difference = "type from '\(old.type)' to '\(new.type)'" }
             }
         }
-        if old.kind != new.kind || oldMeaning.generated != newMeaning.generated {
+        if old.kind != new.kind || oldMeaning.generated != newMeaning.generated || oldMeaning.collation != newMeaning.collation {
             isChanged = true
-            changesIndexes = true
-            if isStored || new.kind != .virtualGenerated { movesRows = true }
-        }
-        if oldMeaning.collation != newMeaning.collation {
-            isChanged = true
-            changesIndexes = true
         }
         let (before, after) = (try defaults.value(of: old, in: present), try defaults.value(of: new, in: declared))
         if before != after || (before.varies && oldMeaning.defaultExpression != newMeaning.defaultExpression) {
             isChanged = true
-            if before.value != after.value, old.keyPosition == 0 {
-                redefaulted.append(new.name)
-                // Rows may have been stored without the column, and take its value from the definition.
-                movesRows = true
-            }
+            if before.value != after.value, old.keyPosition == 0 { redefaulted.append(new.name) }
         }
         // The rowid is never NULL.
         if old.isNotNull != new.isNotNull, !(present.isRowidAlias && old.keyPosition > 0) {
             isChanged = true
-            if new.isNotNull {
-                converted.append(new.name)
-                movesRows = true
-            }
+            if new.isNotNull { converted.append(new.name) }
         } else if oldMeaning.notNullConflict != newMeaning.notNullConflict {
             isChanged = true
         }
         if isChanged { changed.append(new.name) }
         return difference
     }
-}
-
-extension ColumnShape {
-    /// Rows that are there need not be touched: they take the default from the definition.
-    fileprivate var canBeAdded: Bool { kind != .storedGenerated && (defaultText.map { DefaultExpression($0).isLiteral } ?? true) }
 }

@@ -15,8 +15,12 @@ struct TableMeaning {
     private(set) var columns: [String: Column] = [:]
     /// Constraints of the table and of its columns, but for those in `Column`.
     private(set) var constraints: [[String]] = []
+    /// Those of them that are neither a CHECK nor a foreign key.
+    private(set) var keys: [[String]] = []
 
     private let names: Set<String>
+
+    var hasAutoincrement: Bool { keys.contains { $0.contains("autoincrement") } }
 
     init(_ shape: TableShape) {
         names = Set(shape.columns.map { folded($0.name) })
@@ -30,7 +34,8 @@ struct TableMeaning {
             for clause in definition.clauses { read(clause, text, name, &column) }
             if let name { columns[name] = column }
         }
-        constraints.sort { $0.lexicographicallyPrecedes($1) }
+        keys.sort { $0.lexicographicallyPrecedes($1) }
+        constraints = (constraints + keys).sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     private mutating func read(_ clause: TableSyntax.Clause, _ text: [UInt8], _ column: String?, _ result: inout Column) {
@@ -41,17 +46,18 @@ struct TableMeaning {
         case .notNull: result.notNullConflict = Array(said.dropFirst(2))
         case .generated:
             // Whether it is stored is told by the shape.
-            result.generated = said.filter { !["generated", "always", "virtual", "stored"].contains($0) }
+            result.generated = Array(said.drop { $0 != "(" }.dropLast(said.last == ")" ? 0 : 1))
         case .null, .defaultValue: break
         case .primaryKey, .unique:
             let keywords = clause.kind == .primaryKey ? 2 : 1
             let rest = said.dropFirst(keywords)
             // A column's own constraint as the table's would be.
             let isOfColumn = column != nil && rest.first != "("
-            constraints.append(Array(said.prefix(keywords)) + (isOfColumn ? ["(", column ?? ""] + order(rest) : Array(rest)))
+            keys.append(Array(said.prefix(keywords)) + (isOfColumn ? ["(", column ?? ""] + order(rest) : Array(rest)))
         case .references: constraints.append(["foreign", "key", "(", column ?? "", ")"] + reference(said))
         case .foreignKey: constraints.append(reference(said))
-        case .check, .other: constraints.append(said)
+        case .check: constraints.append(said)
+        case .other: keys.append(said)
         }
     }
 
@@ -95,11 +101,9 @@ struct TableMeaning {
 }
 
 extension IndexShape {
-    /// True when both say the same of a table with these columns.
-    func isSame(as other: IndexShape, of table: TableShape) -> Bool {
-        guard folded(name) == folded(other.name) else { return false }
+    /// Equal for indexes that mean the same. That depends on the table: a word in double quotes is a string unless a column has that name.
+    func meaning(in table: TableShape) -> [String] {
         let names = Set(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
         return TableMeaning.words(of: Array((sql ?? "").utf8), names: names)
-            == TableMeaning.words(of: Array((other.sql ?? "").utf8), names: names)
     }
 }

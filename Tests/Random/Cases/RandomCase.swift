@@ -204,7 +204,10 @@ public final class RandomCase {
         options.wallClock = { time.nanoseconds }
         options.simulated = true
         options.template = templates[installed[number]]
-        let joiner = try Store(.memory(name: "random-\(seed)-joiner"), options: options)
+        let name = "random-\(seed)-joiner"
+        let anchor = try MemoryAnchor(name: name, template: templates[installed[number]])
+        defer { anchor.close() }
+        let joiner = try Store(.memory(name: name), options: options)
         defer { joiner.close() }
         _ = try joiner.applySchema(releases[installed[number]].schema)
         try catchUp(joiner, named: "the new store", from: number, time)

@@ -144,7 +144,8 @@ struct SchemaHistory {
         guard let place = places.randomElement(using: &maker.random), let source = table.columns[place].source else {
             return addDerivedData(to: &table)
         }
-        table.columnTexts[place] = generated(table.columns[place].name, from: source, in: table) + (maker.random.chance(20) ? " STORED" : "")
+        table.columnTexts[place] =
+            generated(table.columns[place].name, from: source, in: table) + (maker.random.chance(20) ? " STORED" : "")
     }
 
     private mutating func generated(_ name: String, from source: String, in table: TableDefinition) -> String {

@@ -1,0 +1,58 @@
+import PatinaLogging
+import PatinaStore
+
+/// Valid schema files could not be applied, and the node runs with the tables that it had. It is a problem until a reload succeeds.
+struct SchemaFailure: Sendable {
+    let symptom: Symptom
+
+    /// Logs the failure. Nil when the node cannot continue after the error, or when the files themselves are invalid.
+    init?(_ error: StoreError, in store: Store, logger: Logger) {
+        guard store.canContinue(afterSchemaError: error) else { return nil }
+        logger.error("could not execute schema; the tables are unchanged until a reload succeeds", metadata: ["reason": "\(error)"])
+        let reason = error.description.prefix { $0 != "\n" }
+        symptom = Symptom(
+            .other, "the schema files are not applied, and the tables are unchanged: \(reason). Fix the cause and run `patina reload`",
+            about: "schema files")
+    }
+}
+
+extension WriterThread {
+    /// Applies the configured schema. Throws only if the node cannot start without it.
+    func applySchemaAtStart(_ configuration: RuntimeConfiguration, logger: Logger) async throws -> (SchemaReport, SchemaFailure?) {
+        let (files, allowDestructive) = (configuration.schema, configuration.allowDestructiveSchema)
+        if files.isEmpty { return (SchemaReport(), nil) }
+        return try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) -> (SchemaReport, SchemaFailure?) in
+            do throws(StoreError) {
+                return (try store.applySchema(files, allowDestructive: allowDestructive), nil)
+            } catch {
+                guard let failure = SchemaFailure(error, in: store, logger: logger) else { throw error }
+                return (SchemaReport(), failure)
+            }
+        }
+    }
+}
+
+extension NodeRuntime {
+    /// Reports the failure among the node's problems; nil clears it.
+    @discardableResult
+    func noting(_ failure: SchemaFailure?) -> NodeRuntime {
+        troubleKeeper.schemaFailure.withLock { $0 = failure }
+        return self
+    }
+
+    /// Applies reloaded files and notes the outcome. To be called on the writer's thread.
+    func applySchema(_ files: [SchemaFile], allowDestructive: Bool, to store: Store) throws(StoreError) -> SchemaReport {
+        // The agent creates its built-in tables in this way too, which says nothing about the configured files.
+        if !files.isEmpty, files.allSatisfy(driver.configuration.store.builtInTables.contains) {
+            return try store.applySchema(files, allowDestructive: allowDestructive)
+        }
+        do throws(StoreError) {
+            let report = try store.applySchema(files, allowDestructive: allowDestructive)
+            noting(nil)
+            return report
+        } catch {
+            if let failure = SchemaFailure(error, in: store, logger: logger) { noting(failure) }
+            throw error
+        }
+    }
+}

@@ -85,7 +85,8 @@ def test_uncommon_literal_as_a_default(workspace: Workspace) -> None:
 def test_check_that_names_its_table(workspace: Workspace) -> None:
     """A table whose CHECK names the table can be rebuilt."""
     table = "CREATE TABLE t (id INTEGER PRIMARY KEY, v INT {} CHECK (t.v > 0));"
-    check_migration(workspace, [table.format(""), table.format("NOT NULL DEFAULT 1")], "INSERT INTO t VALUES (1, 2)", "SELECT v FROM t", [[2]])
+    schemas = [table.format(""), table.format("NOT NULL DEFAULT 1")]
+    check_migration(workspace, schemas, "INSERT INTO t VALUES (1, 2)", "SELECT v FROM t", [[2]])
 
 
 def test_autoincrement_after_a_rebuild(workspace: Workspace) -> None:

@@ -3,8 +3,8 @@ import PatinaLogging
 import PatinaRuntime
 import PatinaStore
 
-/// What becomes of a start whose schema files are missing or invalid. It ends, but in Corrosion's place: there the log says it and the agent
-/// runs with the tables that it has, and installers count on bringing the files later.
+/// What becomes of a start whose schema files are missing or invalid. It ends, but in Corrosion's place: there the log says it and the
+/// agent runs with the tables that it has, and installers count on bringing the files later.
 struct StartSchema: Sendable {
     let database: AgentConfiguration.Database
     let logger: Logger

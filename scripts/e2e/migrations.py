@@ -18,7 +18,7 @@ def migrate(agent: Agent, schema: str) -> None:
 
 
 def schema_problems(agent: Agent) -> list[str]:
-    return [text for text in agent.client().request("GET", "/v1/status").json()["problems"] if "schema files are not applied" in text]
+    return [text for text in agent.client().request("GET", "/v1/status").json["problems"] if "schema files are not applied" in text]
 
 
 def check_migration(workspace: Workspace, schemas: list[str], insert: str, query: str, rows: Rows) -> None:

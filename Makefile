@@ -213,6 +213,11 @@ fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever rea
 		-Xswiftc -Xfrontend -Xswiftc -sanitize=fuzzer -Xlinker $(LIBFUZZER) -Xlinker -lstdc++
 	python3 scripts/fuzz/decoders.py --program .build/fuzz/release/fuzz --runs $(or $(RUNS),1250000) $(ONLY)
 
+.PHONY: fuzz-sql
+fuzz-sql: deps ## Call every SQL function and table-valued function with hostile values, a million times in 2 GiB (CALLS="5000 1": how many, first seed)
+	$(SWIFT) build $(OPTIMISED) --product random-cases
+	ulimit -v 2097152 && .build/release/random-cases $(or $(CALLS),1000000) sql
+
 fuzz-dns: deps ## Answer a million mutated DNS packets
 	DNS_FUZZ_PACKETS=1000000 $(SWIFT) test $(DEBUGGING) --filter 'DNSTests\..*fuzz'
 

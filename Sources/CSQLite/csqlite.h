@@ -42,7 +42,7 @@ static inline sqlite3_destructor_type patina_sqlite3_transient(void) { return SQ
 // Declared under a macro of GNU's that Swift does not set. Takes the sum of both lengths, not their product.
 extern void *memmem(const void *text, size_t length, const void *part, size_t part_length);
 
-// How SQLite 3.38 to 3.44 describe a function of their own. The interface has no way to call one that a program has defined anew.
+// How SQLite 3.38 to 3.53 describe a function of their own. The interface has no way to call one that a program has defined anew.
 typedef struct patina_sqlite3_function {
     signed char count;
     unsigned flags;
@@ -62,7 +62,7 @@ extern patina_sqlite3_function *sqlite3FindFunction(sqlite3 *, const char *, int
 static inline patina_sqlite3_function patina_sqlite3_own_function(sqlite3 *db, const char *name, int count) {
     patina_sqlite3_function none = {0};
     int version = sqlite3_libversion_number();
-    if (version < 3038000 || version >= 3045000 || !sqlite3FindFunction) return none;
+    if (version < 3038000 || version >= 3054000 || !sqlite3FindFunction) return none;
     patina_sqlite3_function *found = sqlite3FindFunction(db, name, count, SQLITE_UTF8, 0);
     return found && found->count == count && sqlite3_stricmp(found->name, name) == 0 ? *found : none;
 }

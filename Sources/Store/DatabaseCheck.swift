@@ -34,7 +34,6 @@ public enum DatabaseCheck {
         let connection = try Connection(
             hasLog(path) ? .file(path) : .immutable(path), readOnly: true, userStatementLimit: 0, definesGuard: true)
         defer { connection.close() }
-        try connection.readJSONB()
         // SQLite's check compiles the expressions of the schema while it runs.
         connection.addNewerFunctions()
         try connection.execute("BEGIN")

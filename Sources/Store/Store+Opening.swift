@@ -6,7 +6,6 @@ extension Store {
     /// Sets up a fresh connection: journal, durability, caches.
     static func configure(_ connection: Connection, _ location: StoreLocation, _ options: StoreOptions) throws(StoreError) {
         if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
-        try connection.readJSONB()
         // Takes effect in a new database only.
         if options.template == nil { try connection.execute("PRAGMA page_size = \(options.scale.pageBytes)") }
         switch location {

@@ -56,10 +56,10 @@ public final class StoreReader {
         self.epoch = epoch
         self.notes = notes
         knownEpoch = epoch.current
-        connection = try Connection(location, readOnly: true, userStatementLimit: options.scale.readerStatements)
+        connection = try Connection(
+            location, readOnly: true, userStatementLimit: options.scale.readerStatements, hasLookaside: options.scale.hasLookaside)
         clocks = ReaderClocks(connection)
         do throws(StoreError) {
-            if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
             sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
             try connection.execute("PRAGMA query_only = ON")
             // Large sorts go to the disk.

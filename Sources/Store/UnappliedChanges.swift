@@ -76,7 +76,6 @@ public enum DatabaseLook {
     ) throws(StoreError) {
         let scratch = try Connection.scratch()
         defer { scratch.close() }
-        try scratch.readJSONB()
         try scratch.execute(shape.sql)
         let names = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(quoted)
         let list = names.joined(separator: ", ")

@@ -12,9 +12,8 @@ struct OwnFunctionsTests {
         let own: Connection
 
         init() throws {
-            plain = try Connection.scratch()
+            plain = try Connection.unguarded()
             own = try Connection.scratch()
-            try QueryFunctions.install(on: own)
         }
 
         func answers(_ sql: String, _ values: [Value]) -> [String] { [plain, own].map { answer(sql, values, $0) } }

@@ -1,6 +1,7 @@
 import CSQLite
 import PatinaProtocol
 import PatinaSimScenario
+import PatinaStore
 
 /// Another program that writes a node's database, as nobody may: guards do not hold it up.
 extension ForeignWriteAction: SimulatedFault {
@@ -9,9 +10,9 @@ extension ForeignWriteAction: SimulatedFault {
         for node in nodes {
             let host = simulation.hosts[node]
             guard let disk = host.disk else { continue }
-            var database: OpaquePointer?
-            guard sqlite3_open_v2(Host.databasePath, &database, SQLITE_OPEN_READWRITE, disk.vfsName) == SQLITE_OK else { continue }
-            defer { sqlite3_close_v2(database) }
+            guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: Host.databasePath)) else { continue }
+            defer { connection.close() }
+            let database = connection.handle
             // Guards are triggers.
             _ = patina_sqlite3_db_config_flag(database, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
             for _ in 0..<rows { sqlite3_exec(database, statement(table, UInt64(host.diskRandom.below(1 << 30))), nil, nil, nil) }

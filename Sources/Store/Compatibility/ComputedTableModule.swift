@@ -30,11 +30,15 @@ enum ComputedTableModule {
         private let rows: any ComputedRows
         private(set) var row: [Value]?
         private(set) var number: Int64 = 0
+        /// For the values of the search terms.
+        private var memory = QueryMemory.Lease()
 
         init(_ rows: any ComputedRows) { self.rows = rows }
 
-        func search(_ terms: [SearchTerm]) throws(StoreError) {
+        func search(_ plan: UnsafePointer<CChar>?, _ values: SQLArguments) throws(StoreError) {
             number = 0
+            memory = QueryMemory.Lease()
+            let terms = try ComputedTableModule.terms(plan, values, &memory)
             try rows.search(terms)
             try advance()
         }
@@ -79,8 +83,7 @@ enum ComputedTableModule {
             return SQLITE_OK
         }
         module.pointee.xFilter = { cursor, _, plan, count, values in
-            let terms = terms(plan, UnsafeBufferPointer(start: values, count: Int(count)))
-            return report(cursor) { (rows) throws(StoreError) in try rows.search(terms) }
+            report(cursor) { (rows) throws(StoreError) in try rows.search(plan, SQLArguments(start: values, count: Int(count))) }
         }
         module.pointee.xNext = { cursor in report(cursor) { (rows) throws(StoreError) in try rows.advance() } }
         module.pointee.xEof = { cursor in rows(cursor).row == nil ? 1 : 0 }
@@ -191,29 +194,33 @@ enum ComputedTableModule {
     /// What a look at all rows is taken to cost.
     private static let fullCost = 1_000_000.0
 
-    private static func terms(_ plan: UnsafePointer<CChar>?, _ values: UnsafeBufferPointer<OpaquePointer?>) -> [SearchTerm] {
+    private static func terms(
+        _ plan: UnsafePointer<CChar>?, _ values: SQLArguments, _ memory: inout QueryMemory.Lease
+    ) throws(StoreError) -> [SearchTerm] {
         guard let plan else { return [] }
-        return values.enumerated().compactMap { offset, value in
+        var terms: [SearchTerm] = []
+        for (offset, value) in values.enumerated() {
             let comparison = SearchTerm.Comparison(rawValue: UInt8(bitPattern: plan[2 * offset + 1]) - planBase)
-            guard let comparison, let value else { return nil }
-            return SearchTerm(
-                column: Int(UInt8(bitPattern: plan[2 * offset]) - planBase), comparison: comparison, value: Value(argument: value))
+            guard let comparison, let value else { continue }
+            let column = Int(UInt8(bitPattern: plan[2 * offset]) - planBase)
+            terms.append(SearchTerm(column: column, comparison: comparison, value: try memory.copy(value)))
         }
+        return terms
     }
 }
 
 extension Value {
-    /// What SQLite hands to a function.
+    /// What SQLite hands to a function. It is empty when SQLite has no memory to give its bytes, and then the statement fails.
     init(argument: OpaquePointer) {
         switch sqlite3_value_type(argument) {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(argument))
         case SQLITE_FLOAT: self = .real(sqlite3_value_double(argument))
         case SQLITE_TEXT:
             let start = sqlite3_value_text(argument)
-            self = .text(Array(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(argument)))))
+            self = .text(Array(UnsafeRawBufferPointer(start: start, count: start == nil ? 0 : Int(sqlite3_value_bytes(argument)))))
         case SQLITE_BLOB:
             let start = sqlite3_value_blob(argument)
-            self = .blob(Array(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(argument)))))
+            self = .blob(Array(UnsafeRawBufferPointer(start: start, count: start == nil ? 0 : Int(sqlite3_value_bytes(argument)))))
         default: self = .null
         }
     }

@@ -1,25 +1,40 @@
 import PatinaJSON
 
-extension JSONValue {
-    /// True when each member of this object is in the other one, with a value that contains it in turn. Anything but objects has to be
-    /// equal, arrays element by element; 1 and 1.0 differ.
-    func isContained(in other: JSONValue) -> Bool { isContained(in: other, exactly: false) }
+extension CountedJSON {
+    /// Upper estimate of the bytes that an entry of a dictionary takes, beside those of its key.
+    private static let entryBytes = 96
 
-    private func isContained(in other: JSONValue, exactly: Bool) -> Bool {
-        switch (self, other) {
+    /// True when each member of the selector is in the object, with a value that contains it in turn. Anything but objects has to be
+    /// equal, arrays element by element; 1 and 1.0 differ.
+    ///
+    /// Texts are compared by their bytes, as in Corrosion. Comparing strings would normalize them, which can take quadratic time.
+    func contains(_ object: JSONValue, _ selector: JSONValue, exactly: Bool = false) throws(StoreError) -> Bool {
+        switch (selector, object) {
         case (.object(let members), .object(let others)):
             // Of members with one key the last one counts, and is looked at once.
-            let wanted = Dictionary(members.enumerated().map { ($0.element.key, $0.offset) }) { $1 }
-            let present = Dictionary(others.map { ($0.key, $0.value) }) { $1 }
+            let (wanted, present) = (try places(of: members), try places(of: others))
             if exactly, wanted.count != present.count { return false }
-            return members.enumerated().allSatisfy { place, member in
-                guard wanted[member.key] == place else { return true }
-                guard let found = present[member.key] else { return false }
-                return member.value.isContained(in: found, exactly: exactly)
+            for (place, member) in members.enumerated() {
+                let key = Array(member.key.utf8)
+                guard wanted[key] == place else { continue }
+                guard let found = present[key], try contains(others[found].value, member.value, exactly: exactly) else { return false }
             }
+            return true
         case (.array(let elements), .array(let others)):
-            return elements.count == others.count && zip(elements, others).allSatisfy { $0.isContained(in: $1, exactly: true) }
-        default: return self == other
+            guard elements.count == others.count else { return false }
+            for (element, other) in zip(elements, others) where try !contains(other, element, exactly: true) { return false }
+            return true
+        case (.string(let text), .string(let other)): return text.utf8.elementsEqual(other.utf8)
+        default: return selector == object
         }
+    }
+
+    private func places(of members: [JSONValue.Member]) throws(StoreError) -> [[UInt8]: Int] {
+        var places: [[UInt8]: Int] = [:]
+        for (place, member) in members.enumerated() {
+            try memory.add(Self.entryBytes + member.key.utf8.count)
+            places[Array(member.key.utf8)] = place
+        }
+        return places
     }
 }

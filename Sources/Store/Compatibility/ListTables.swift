@@ -1,4 +1,3 @@
-import PatinaJSON
 import PatinaProtocol
 
 /// `generate_series(start, stop, step)`: whole numbers, `stop` included. With a negative step they go down, whichever end comes first.
@@ -11,6 +10,9 @@ final class SeriesTable: ComputedTable {
 }
 
 private final class SeriesRows: ComputedRows {
+    /// Bytes of a number that is given as text.
+    private static let longestNumber = 100
+
     private var following: Int64?
     private var last: Int64 = 0
     private var step: Int64 = 1
@@ -25,7 +27,7 @@ private final class SeriesRows: ComputedRows {
             case .integer(let number): numbers.append(number)
             case .real(let number): numbers.append(Int64(exactly: number.rounded(.towardZero)) ?? (number > 0 ? .max : .min))
             case .text(let text):
-                guard let number = Int64(String(decoding: text, as: UTF8.self)) else { fallthrough }
+                guard text.count <= Self.longestNumber, let number = Int64(String(decoding: text, as: UTF8.self)) else { fallthrough }
                 numbers.append(number)
             case .blob:
                 throw .sqlite(code: 1, message: "generate_series() takes whole numbers: start, stop and step", sql: nil)
@@ -73,9 +75,25 @@ final class UnnestTable: ComputedTable {
 }
 
 private final class UnnestRows: ComputedRows {
+    private enum List {
+        case values([Value])
+        /// An array of small numbers is a BLOB where it is a parameter of the HTTP API.
+        case bytes([UInt8])
+
+        /// Nil behind the end.
+        subscript(index: Int) -> Value? {
+            switch self {
+            case .values(let values): index < values.count ? values[index] : nil
+            case .bytes(let bytes): index < bytes.count ? .integer(Int64(bytes[index])) : nil
+            }
+        }
+    }
+
     private let name: String
     private let columns: Int
-    private var lists: [[JSONValue]] = []
+    private var lists: [List] = []
+    /// Counts the memory of `lists`.
+    private let counted = CountedJSON()
     private var index = 0
 
     init(name: String, columns: Int) {
@@ -85,23 +103,19 @@ private final class UnnestRows: ComputedRows {
 
     func search(_ terms: [SearchTerm]) throws(StoreError) {
         (lists, index) = ([], 0)
+        counted.memory = QueryMemory.Lease()
         for column in 0..<columns {
             guard let list = terms.value(of: columns + column) else { break }
             lists.append(try elements(of: list, column + 1))
         }
     }
 
-    private func elements(of list: Value, _ number: Int) throws(StoreError) -> [JSONValue] {
+    private func elements(of list: Value, _ number: Int) throws(StoreError) -> List {
         switch list {
-        case .null: return []
+        case .null: return .values([])
         case .text(let text):
-            do {
-                if case .array(let elements) = try JSONValue(json: text) { return elements }
-            } catch {
-                throw .sqlite(code: 1, message: "argument \(number) of \(name)() is no JSON: \(error)", sql: nil)
-            }
-        // An array of small numbers is a BLOB where it is a parameter of the HTTP API.
-        case .blob(let bytes): return bytes.map { .integer(Int64($0)) }
+            if let values = try counted.elements(of: text, named: "argument \(number) of \(name)()") { return .values(values) }
+        case .blob(let bytes): return .bytes(bytes)
         case .integer, .real: break
         }
         throw .sqlite(
@@ -110,23 +124,8 @@ private final class UnnestRows: ComputedRows {
     }
 
     func next() throws(StoreError) -> [Value]? {
-        guard lists.contains(where: { index < $0.count }) else { return nil }
+        guard lists.contains(where: { $0[index] != nil }) else { return nil }
         defer { index += 1 }
-        return lists.map { index < $0.count ? Value($0[index]) : .null }
-    }
-}
-
-extension Value {
-    /// As SQLite's JSON functions have it: arrays and objects are their text, truth values 1 and 0.
-    fileprivate init(_ json: JSONValue) {
-        switch json {
-        case .null: self = .null
-        case .boolean(let isTrue): self = .integer(isTrue ? 1 : 0)
-        case .integer(let number): self = .integer(number)
-        case .unsigned(let number): self = Int64(exactly: number).map { .integer($0) } ?? .real(Double(number))
-        case .real(let number): self = .real(number)
-        case .string(let text): self = .text(text)
-        case .array, .object: self = .text(json.json())
-        }
+        return lists.map { $0[index] ?? .null }
     }
 }

@@ -2,12 +2,9 @@ import CSQLite
 import PatinaJSON
 import PatinaProtocol
 
-/// The functions that users of Corrosion know, and those in the place of SQLite's, for the connection that writes and for those that read.
+/// The functions that users of Corrosion know, for the connection that writes and for those that read.
 enum QueryFunctions {
     static func install(on connection: Connection) throws(StoreError) {
-        try connection.readJSONB()
-        try LinearFunctions.install(on: connection)
-        try BoundedFunction.install(on: connection)
         let context = Unmanaged.passUnretained(connection).toOpaque()
         try add("crsql_site_id", 0, SQLITE_UTF8, context, to: connection) { call, _, _ in
             QueryFunctions.answer(call) { (connection) throws(StoreError) in
@@ -24,10 +21,11 @@ enum QueryFunctions {
         }
         try add("corro_json_contains", 2, SQLITE_UTF8 | SQLITE_DETERMINISTIC, context, to: connection) { call, _, arguments in
             QueryFunctions.answer(call) { (_) throws(StoreError) in
-                guard let selector = try QueryFunctions.json(arguments?[0], "selector"),
-                    let object = try QueryFunctions.json(arguments?[1], "object")
+                let counted = CountedJSON()
+                guard let selector = try QueryFunctions.json(arguments?[0], "selector", counted),
+                    let object = try QueryFunctions.json(arguments?[1], "object", counted)
                 else { return .null }
-                return .integer(selector.isContained(in: object) ? 1 : 0)
+                return .integer(try counted.contains(object, selector) ? 1 : 0)
             }
         }
         for table in [SeriesTable(), UnnestTable(name: "unnest"), UnnestTable(name: "corro_unnest")] as [any ComputedTable] {
@@ -68,20 +66,18 @@ enum QueryFunctions {
         do throws(StoreError) {
             try body(Unmanaged<Connection>.fromOpaque(context).takeUnretainedValue()).giveResult(to: call)
         } catch {
+            if error.isOutOfMemory { return sqlite3_result_error_nomem(call) }
             sqlite3_result_error(call, error.description, -1)
             if case .interrupted = error { sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
         }
     }
 
     /// An argument of `corro_json_contains`; nil for NULL.
-    private static func json(_ argument: OpaquePointer?, _ name: String) throws(StoreError) -> JSONValue? {
+    private static func json(_ argument: OpaquePointer?, _ name: String, _ counted: CountedJSON) throws(StoreError) -> JSONValue? {
         guard let argument else { return nil }
-        switch Value(argument: argument) {
+        switch try counted.memory.copy(argument) {
         case .null: return nil
-        case .text(let text):
-            do { return try JSONValue(json: text) } catch {
-                throw .sqlite(code: 1, message: "the \(name) of corro_json_contains(selector, object) is no JSON: \(error)", sql: nil)
-            }
+        case .text(let text): return try counted.value(of: text, named: "the \(name) of corro_json_contains(selector, object)")
         case .integer, .real, .blob:
             throw .sqlite(code: 1, message: "the \(name) of corro_json_contains(selector, object) has to be JSON as text", sql: nil)
         }

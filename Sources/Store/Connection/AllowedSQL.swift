@@ -36,9 +36,7 @@ package enum AllowedSQL {
         // Of tables for full-text search that were there before the database was ours.
         "bm25", "fts5_source_id", "highlight", "matchinfo", "offsets", "snippet",
         // Ours.
-        "corro_json_contains", "crsql_db_version", "crsql_site_id", DateCalls.formatFunction, DateCalls.modifierFunction,
-        DateCalls.resultFunction, CalendarFunctions.floorFunction, CalendarFunctions.partFunction, NewerFunctions.textFunction,
-        NewerFunctions.validFunction, "crsql_next_db_version", "crsql_peek_next_db_version",
+        "corro_json_contains", "crsql_db_version", "crsql_next_db_version", "crsql_peek_next_db_version", "crsql_site_id",
     ]
 
     /// Those that Debian's SQLite has and nobody may call, and why.
@@ -67,9 +65,11 @@ package enum AllowedSQL {
     ]
 
     /// Why a client may not call the function; nil when it may. SQLite gives the name in small letters.
+    ///
+    /// SQLite compiles the rewritten text, so `HelperFunctions` pass here. They are refused in the text that the client wrote.
     static func refusal(of function: UnsafePointer<CChar>) -> String? {
         let name = String(cString: function)
-        return functions.contains(name) ? nil : refusalText(name)
+        return functions.contains(name) || HelperFunctions.ofRewrittenCalls.contains(name) ? nil : refusalText(name)
     }
 
     private static func refusalText(_ name: String) -> String {
@@ -98,7 +98,7 @@ package enum AllowedSQL {
     static let ofLibrary: Set<String> = {
         var names = Set(refusedFunctions.keys)
         do throws(StoreError) {
-            let scratch = try Connection.scratch()
+            let scratch = try Connection.unguarded()
             defer { scratch.close() }
             let statement = try scratch.prepareUncached("SELECT name FROM pragma_function_list")
             while try statement.step() { names.insert(statement.text(0)) }

@@ -73,7 +73,7 @@ final class BoundedFunction {
                 try JSONBFunctions.answer(call, arguments, as: .patch, encodes: false)
             }
         }
-        if work == .members, JSONBReaders.areNeeded, arguments.contains(where: { JSONBReaders.refuses($0, call) }) { return }
+        if work == .members, arguments.contains(where: { UnsafeJSON.refuses($0, call) }) { return }
         if let refusal = refusal(arguments) { return sqlite3_result_error(call, refusal, -1) }
         do throws(StoreError) {
             let statement = try prepared(Int32(arguments.count), for: call)
@@ -117,7 +117,7 @@ final class BoundedFunction {
     }
 
     private func prepared(_ count: Int32, for call: OpaquePointer?) throws(StoreError) -> PreparedStatement {
-        let opened = if let scratch { scratch } else { try Connection.scratch() }
+        let opened = if let scratch { scratch } else { try Connection.unguarded() }
         scratch = opened
         // Texts are as long as they may be where the function is called.
         sqlite3_limit(opened.handle, SQLITE_LIMIT_LENGTH, sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1))

@@ -3,8 +3,10 @@ import Glibc
 import PatinaProtocol
 
 /// One SQLite connection with its caches of compiled statements. One thread at a time.
+///
+/// Every connection is opened here, and gets `FunctionGuards` unless it is made by `unguarded`.
 package final class Connection {
-    let handle: OpaquePointer
+    package let handle: OpaquePointer
     /// Tells whether a statement asked for the time; nil where nobody wants to know.
     let clockWatch: ClockWatch?
     /// What errors call the database.
@@ -23,8 +25,8 @@ package final class Connection {
     var mayHaveTemporaryTriggers = false
     /// Tables that get their guards later, all at once; nil: each gets them at once.
     var unguarded: [String]?
-    /// It has `NewerFunctions`, and `JSONBReaders`.
-    var (hasNewerFunctions, readsJSONB) = (false, false)
+    /// It has `NewerFunctions`.
+    var hasNewerFunctions = false
     /// The version that the open transaction becomes; nil for connections that run none of clients.
     var nextVersion: (() throws(StoreError) -> UInt64)?
     let interrupter: Interrupter
@@ -43,9 +45,11 @@ package final class Connection {
     ///   - joinsLogWrites: a transaction's pages reach a database file's log in one system call, and it takes one lock; for the
     ///     connection that writes.
     ///   - watchesClock: for a connection that must know whether a result depends on the time.
+    ///   - hasLookaside: false saves memory. SQLite takes this setting only before a function is defined.
+    ///   - isGuarded: false for `unguarded` only.
     init(
         _ location: StoreLocation, readOnly: Bool, userStatementLimit: Int, definesGuard: Bool = false, joinsLogWrites: Bool = false,
-        watchesClock: Bool = false
+        watchesClock: Bool = false, hasLookaside: Bool = true, isGuarded: Bool = true
     ) throws(StoreError) {
         SQLiteLibrary.prepare()
         if case .file(let file) = location, !readOnly { DatabaseFiles.make(file) }
@@ -87,6 +91,9 @@ package final class Connection {
         handle = opened
         interrupter = Interrupter(opened)
         if isOfSystemFile, joinsLogWrites { writerLocks = databaseFile.flatMap { WriterLocks($0) } }
+        if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
+        guard isGuarded else { return }
+        try FunctionGuards.install(on: self)
         // Debian's SQLite overwrites each page that becomes free with zeros, in the log and in the database, unless it is told not to.
         if !readOnly { try execute("PRAGMA secure_delete = FAST") }
         if !readOnly || definesGuard {
@@ -100,7 +107,14 @@ package final class Connection {
     }
 
     /// An empty database of its own, to try things in.
-    static func scratch() throws(StoreError) -> Connection { try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 0) }
+    package static func scratch() throws(StoreError) -> Connection {
+        try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 0)
+    }
+
+    /// SQLite as another program opens it. Input from a client or a peer can crash its functions, so the caller has to check that first.
+    package static func unguarded(_ location: StoreLocation = .file(":memory:")) throws(StoreError) -> Connection {
+        try Connection(location, readOnly: false, userStatementLimit: 0, isGuarded: false)
+    }
 
     /// A database that is not a store's but lies beside one.
     package static func beside(_ location: StoreLocation) throws(StoreError) -> Connection {
@@ -170,6 +184,7 @@ package final class Connection {
                     "the statement has a NUL character after \(offset) bytes, where it would end for SQLite: remove it, "
                     + "or give the value as a parameter", sql: sql)
         }
+        if let reason = HelperFunctions.refusal(of: sql) { throw .statementRefused(message: reason, sql: sql) }
         let (statement, rest) = try prepareForClient(sql)
         guard let statement else { throw .statementRefused(message: "the statement is empty", sql: sql) }
         guard rest.allSatisfy({ " \t\r\n;".utf8.contains($0) }) else {
@@ -296,9 +311,19 @@ package final class Connection {
     /// SQLITE_CORRUPT_VTAB.
     private static let corruptContent = SQLITE_CORRUPT | 1 << 8
 
+    /// Bytes of an error message that are kept. SQLite quotes whole arguments, and `QueryMemory` would not count the copies.
+    static let longestMessage = 16 << 10
+
+    /// SQLite's message for the last error.
+    var errorMessage: String {
+        guard let text = sqlite3_errmsg(handle) else { return "" }
+        let count = strnlen(text, Self.longestMessage)
+        return String(decoding: UnsafeRawBufferPointer(start: text, count: count), as: UTF8.self) + (text[count] == 0 ? "" : "…")
+    }
+
     /// The error that SQLite has just reported as `code`.
     func error(_ code: Int32, sql: String?) -> StoreError {
-        let message = String(cString: sqlite3_errmsg(handle))
+        let message = errorMessage
         // Taken whatever the code is, so that it is never told of a later statement.
         let refusal = TemporaryFiles.takeRefusal()
         switch code & 0xFF {

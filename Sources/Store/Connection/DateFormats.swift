@@ -13,23 +13,27 @@ enum DateFormats {
         case refused(String)
     }
 
+    /// Why a format of this many bytes is refused; nil when it is not.
+    static func refusal(ofLength count: Int) -> String? {
+        count <= longest ? nil : "a format of strftime() has \(count) bytes, and may have \(longest)"
+    }
+
     static func fit(_ format: String, _ modifiers: DateModifiers) -> Fitting {
-        guard format.utf8.count <= longest else {
-            return .refused("a format of strftime() has \(format.utf8.count) bytes, and may have \(longest)")
-        }
+        if let reason = refusal(ofLength: format.utf8.count) { return .refused(reason) }
         var text = ""
-        var rest = format[...]
+        // Not by characters: comparing one with thousands of combining marks takes quadratic time.
+        var rest = format.unicodeScalars[...]
         while let place = rest.firstIndex(of: "%") {
-            let letter = rest[place...].dropFirst().first
+            let letter = rest[place...].dropFirst().first.map { Character($0) }
             guard let letter, let part = part(letter, modifiers.version) else {
                 return .refused(
                     "SQLite \(modifiers.versionText) does not know '%\(letter.map(String.init) ?? "")' in a format of strftime(): "
                         + "there are \(always)")
             }
-            text += rest[..<place] + part
+            text += String(rest[..<place]) + part
             rest = rest[place...].dropFirst(2)
         }
-        return .format(text + rest)
+        return .format(text + String(rest))
     }
 
     /// A part as this SQLite knows it; nil when it has none that means the same.

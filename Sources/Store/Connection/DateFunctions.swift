@@ -6,6 +6,9 @@ final class DateFunctions {
     private var showsFractions = false
     private let modifiers = DateModifiers()
 
+    /// Bytes of a modifier that is a parameter or a column. `QueryMemory` does not count the copies that reading it takes.
+    private static let longestModifier = 1_000
+
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>
     private typealias Function = @convention(c) (OpaquePointer?, Int32, Arguments?) -> Void
 
@@ -41,7 +44,11 @@ final class DateFunctions {
 
     private func modifier(_ call: OpaquePointer?, _ arguments: Arguments?, mayShow: Bool) {
         guard let argument = arguments?[0], let text = sqlite3_value_text(argument) else { return }
-        let modifier = String(decoding: UnsafeBufferPointer(start: text, count: Int(sqlite3_value_bytes(argument))), as: UTF8.self)
+        let count = Int(sqlite3_value_bytes(argument))
+        guard count <= Self.longestModifier else {
+            return sqlite3_result_error(call, "a date modifier has \(count) bytes, and may have \(Self.longestModifier)", -1)
+        }
+        let modifier = String(decoding: UnsafeBufferPointer(start: text, count: count), as: UTF8.self)
         if !modifiers.knowsFractions, DateModifiers.isFraction(modifier) {
             if mayShow { showsFractions = true }
             return sqlite3_result_text(call, "+0 days", -1, patina_sqlite3_transient())
@@ -56,7 +63,9 @@ final class DateFunctions {
 
     private func format(_ call: OpaquePointer?, _ arguments: Arguments?) {
         guard let argument = arguments?[0], let text = sqlite3_value_text(argument) else { return }
-        let format = String(decoding: UnsafeBufferPointer(start: text, count: Int(sqlite3_value_bytes(argument))), as: UTF8.self)
+        let count = Int(sqlite3_value_bytes(argument))
+        if let reason = DateFormats.refusal(ofLength: count) { return sqlite3_result_error(call, reason, -1) }
+        let format = String(decoding: UnsafeBufferPointer(start: text, count: count), as: UTF8.self)
         switch DateFormats.fit(format, modifiers) {
         case .refused(let reason): sqlite3_result_error(call, reason, -1)
         case .format(let text): sqlite3_result_text(call, text, Int32(clamping: text.utf8.count), patina_sqlite3_transient())
@@ -69,7 +78,8 @@ final class DateFunctions {
         showsFractions = false
         let value = arguments[1]
         switch sqlite3_value_type(value) {
-        case SQLITE_FLOAT where !shows: sqlite3_result_int64(call, Int64(sqlite3_value_double(value).rounded(.down)))
+        case SQLITE_FLOAT where !shows:
+            if let seconds = Int64(exactly: sqlite3_value_double(value).rounded(.down)) { sqlite3_result_int64(call, seconds) }
         case SQLITE_TEXT where !shows:
             guard let text = sqlite3_value_text(value) else { return }
             // Without ".678".

@@ -82,7 +82,7 @@ enum LinearFunctions {
 
     /// In older SQLites `replace(1, '', 'x')` is a number.
     private static let keepsType: Bool = {
-        guard let scratch = try? Connection.scratch() else { return false }
+        guard let scratch = try? Connection.unguarded() else { return false }
         defer { scratch.close() }
         return (try? scratch.integer("SELECT typeof(replace(1, '', 'x')) = 'integer'")) == 1
     }()

@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import PatinaProtocol
 import Synchronization
 
 /// Bounds what SQLite takes for the queries and transactions of users, all of them together: sorts, aggregates, values on their way.
@@ -84,6 +85,35 @@ public enum QueryMemory {
     /// Takes memory for what is none to SQLite, like files that the system keeps in memory. False when there is no room.
     static func takeBeside(_ count: Int) -> Bool { take(count, .query) }
     static func giveBeside(_ count: Int) { give(count, .query) }
+
+    /// Counts what Swift allocates in an SQL function or a table-valued function, until the lease is destroyed.
+    struct Lease: ~Copyable {
+        /// Bytes that are added up before they are counted and the statement's timeout is checked.
+        private static let batch = 4 << 10
+
+        private let taker = QueryMemory.taker
+        private var counted = 0
+        private var pending = 0
+
+        deinit { if counted > 0 { QueryMemory.give(counted, taker) } }
+
+        /// Call it before allocating. Throws when the budget has no room, or the statement has to end.
+        mutating func add(_ bytes: Int) throws(StoreError) {
+            pending += bytes
+            guard pending >= Self.batch else { return }
+            defer { pending = 0 }
+            if Interrupter.endsStatementOfThread { throw .interrupted }
+            guard QueryMemory.take(pending, taker) else { throw .sqlite(code: SQLITE_NOMEM, message: "out of memory", sql: nil) }
+            counted += pending
+        }
+
+        /// Copies an argument of a function, and counts the copy.
+        mutating func copy(_ argument: OpaquePointer) throws(StoreError) -> Value {
+            let type = sqlite3_value_type(argument)
+            if type == SQLITE_TEXT || type == SQLITE_BLOB { try add(Int(sqlite3_value_bytes(argument))) }
+            return Value(argument: argument)
+        }
+    }
 
     /// The pages that a connection keeps of a database file are nobody's: they can be read again, and have a bound of their own.
     static func forPages<Result>(_ body: () -> Result) -> Result { run(as: .nobody, body) }

@@ -30,9 +30,9 @@ package final class EvaluationConnection {
     /// - Parameter sortsOnDisk: what does not fit into memory goes to temporary files; for queries that may take long.
     init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool) throws(StoreError) {
         self.sortsOnDisk = sortsOnDisk
-        let connection = try Connection(location, readOnly: true, userStatementLimit: 0, watchesClock: true)
+        let connection = try Connection(
+            location, readOnly: true, userStatementLimit: 0, watchesClock: true, hasLookaside: options.scale.hasLookaside)
         do throws(StoreError) {
-            if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
             sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
             try connection.execute("PRAGMA temp_store = \(sortsOnDisk ? "FILE" : "MEMORY")")
             // A commit elsewhere empties the cache; with a memory map it would give up the map, which costs more.

@@ -1,8 +1,8 @@
 import CSQLite
 import Glibc
 
-/// An older SQLite takes `{[1,"a"]:2}` for JSON, and ends the process when it follows a path through it. A row with such a text would end
-/// every agent that reads it, so it is refused before SQLite sees it.
+/// An older SQLite takes `{[1,"a"]:2}` for JSON, and then reads past the nodes that it has parsed. That crashes the process, or
+/// returns memory of other statements, so such a text is refused before SQLite sees it.
 enum ContainerLabels {
     /// True when an array or an object stands before a colon, which is so in no JSON.
     static func occur(in text: UnsafeRawBufferPointer) -> Bool {

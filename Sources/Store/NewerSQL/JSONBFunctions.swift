@@ -20,11 +20,15 @@ enum JSONBFunctions {
         case replace = "json_replace"
         case set = "json_set"
         case type = "json_type"
+        case valid = "json_valid"
         case arrow = "->"
         case longArrow = "->>"
 
         /// Whether it takes pairs of a path and a value.
         var isEdit: Bool { self == .insert || self == .replace || self == .set }
+
+        /// Whether it creates the containers that a path leads through.
+        var createsPaths: Bool { self == .insert || self == .set }
 
         /// Whether the argument is JSON, also when it is plain text.
         func isDocument(_ place: Int) -> Bool { self == .patch || (place == 0 && self != .array && self != .object && self != .quote) }
@@ -71,7 +75,7 @@ enum JSONBFunctions {
 
     /// JSONB as JSON, and every other value as it is.
     static func decode(_ call: OpaquePointer?, _ value: OpaquePointer?) throws(CallFailure) {
-        if JSONBReaders.refuses(value, call) { return }
+        if UnsafeJSON.refuses(value, call) { return }
         guard let bytes = JSONB.bytes(of: value) else { return sqlite3_result_value(call, value) }
         var output = SQLBytes(for: call)
         try JSONBText(bytes: bytes).write(to: &output)
@@ -117,11 +121,18 @@ enum JSONBFunctions {
 
     // MARK: By way of SQLite's own
 
+    /// Whether a text is the result of a JSON function. A parameter loses that mark, so the side connection has to parse the text again.
+    private static func isMarkedAsJSON(_ value: OpaquePointer?) throws(CallFailure) -> Bool {
+        guard sqlite3_value_subtype(value) == subtype, sqlite3_value_type(value) == SQLITE_TEXT else { return false }
+        if let fault = UnsafeJSON.fault(in: value) { throw fault }
+        return true
+    }
+
     /// Answers a call without JSONB exactly as SQLite does: indexes and generated columns hold what it has answered before.
-    static func passOn(_ call: OpaquePointer?, _ arguments: SQLArguments, to function: Function) throws(CallFailure) {
-        // A parameter forgets that it is JSON.
-        let terms = arguments.indices.map { function.isValue($0) && sqlite3_value_subtype(arguments[$0]) == subtype ? "json(?)" : "?" }
-        try SideConnection.ask("\(quoted(function.rawValue))(\(terms.joined(separator: ", ")))", for: call) {
+    static func passOn(_ call: OpaquePointer?, _ arguments: SQLArguments, to function: String) throws(CallFailure) {
+        var terms: [String] = []
+        for argument in arguments { terms.append(try isMarkedAsJSON(argument) ? "json(?)" : "?") }
+        try SideConnection.ask("\(quoted(function))(\(terms.joined(separator: ", ")))", for: call) {
             (question) throws(CallFailure) in
             for (place, argument) in arguments.enumerated() { try question.bind(place + 1, .value(argument)) }
             let value = try question.answer()
@@ -134,6 +145,7 @@ enum JSONBFunctions {
     ///
     /// - Parameter encodes: for the function whose name begins with `jsonb`.
     static func answer(_ call: OpaquePointer?, _ arguments: SQLArguments, as function: Function, encodes: Bool) throws(CallFailure) {
+        if function.createsPaths, UnsafeJSON.refusesPaths(of: arguments, call) { return }
         // Paths lead into what earlier pairs have put there, which an older SQLite sees only in a call of its own.
         var (rest, document) = (arguments[...], OpaquePointer?.none)
         defer { sqlite3_value_free(document) }
@@ -158,11 +170,9 @@ enum JSONBFunctions {
     static func evaluate<Result>(
         _ function: Function, _ arguments: [OpaquePointer?], _ call: OpaquePointer?, _ body: (OpaquePointer?) throws(CallFailure) -> Result
     ) throws(CallFailure) -> Result {
-        // A parameter forgets that it is JSON.
-        let terms = arguments.indices.map { place in
-            guard function.isValue(place) else { return "?" }
-            let isJSON = sqlite3_value_subtype(arguments[place]) == subtype || JSONB.bytes(of: arguments[place]) != nil
-            return isJSON ? "json(?)" : "json_quote(?)"
+        var terms = arguments.map { _ in "?" }
+        for (place, argument) in arguments.enumerated() where function.isValue(place) {
+            terms[place] = try isMarkedAsJSON(argument) || JSONB.bytes(of: argument) != nil ? "json(?)" : "json_quote(?)"
         }
         return try SideConnection.ask("\(quoted(function.rawValue))(\(terms.joined(separator: ", ")))", for: call) {
             (question) throws(CallFailure) in

@@ -1,6 +1,6 @@
 import CSQLite
 
-/// Has the functions `json…` and the operators `->` and `->>` of an older SQLite read JSONB.
+/// Has the functions `json…` and the operators `->` and `->>` of an older SQLite read JSONB, and refuse `UnsafeJSON`.
 ///
 /// They are defined anew under their own names, so that no text changes: indexes on expressions are found, and a schema means the same to
 /// every SQLite. A call without JSONB goes straight on to SQLite's own code, which `patina_sqlite3_own_function` finds. Where that cannot
@@ -19,14 +19,14 @@ enum JSONBReaders {
         (.longArrow, 2, { JSONBReaders.read(2, $0, $1, $2) }), (.json, 1, { JSONBReaders.read(3, $0, $1, $2) }),
         (.type, 1, { JSONBReaders.read(4, $0, $1, $2) }), (.type, 2, { JSONBReaders.read(5, $0, $1, $2) }),
         (.arrayLength, 1, { JSONBReaders.read(6, $0, $1, $2) }), (.arrayLength, 2, { JSONBReaders.read(7, $0, $1, $2) }),
-        (.remove, -1, { JSONBReaders.read(8, $0, $1, $2) }), (.quote, 1, { JSONBReaders.read(9, $0, $1, $2) }),
+        (.remove, -1, { JSONBReaders.read(8, $0, $1, $2) }), (.quote, 1, { JSONBReaders.build(9, $0, $1, $2) }),
         (.array, -1, { JSONBReaders.build(10, $0, $1, $2) }), (.object, -1, { JSONBReaders.build(11, $0, $1, $2) }),
         (.set, -1, { JSONBReaders.build(12, $0, $1, $2) }), (.insert, -1, { JSONBReaders.build(13, $0, $1, $2) }),
-        (.replace, -1, { JSONBReaders.build(14, $0, $1, $2) }),
+        (.replace, -1, { JSONBReaders.build(14, $0, $1, $2) }), (.valid, 1, { JSONBReaders.validate(15, $0, $1, $2) }),
     ]
 
     private static let aggregates: [(name: String, count: Int32, body: Body)] = [
-        ("json_group_array", 1, { JSONBReaders.gather(15, $0, $1, $2) }), ("json_group_object", 2, { JSONBReaders.gather(16, $0, $1, $2) }),
+        ("json_group_array", 1, { JSONBReaders.gather(16, $0, $1, $2) }), ("json_group_object", 2, { JSONBReaders.gather(17, $0, $1, $2) }),
     ]
 
     /// SQLite's own, in the order of both lists; all zero where one is not found. They are the library's, and no connection's.
@@ -36,7 +36,7 @@ enum JSONBReaders {
         found.initialize(repeating: patina_sqlite3_function(), count: wanted.count)
         // Once for the process, so not within what a statement may take.
         QueryMemory.forPages {
-            guard let scratch = try? Connection.scratch() else { return }
+            guard let scratch = try? Connection.unguarded() else { return }
             defer { scratch.close() }
             for (place, (name, count)) in wanted.enumerated() { found[place] = patina_sqlite3_own_function(scratch.handle, name, count) }
         }
@@ -66,7 +66,7 @@ enum JSONBReaders {
             )
             guard code == SQLITE_OK else { return false }
         }
-        return JSONTables.install(on: database)
+        return true
     }
 
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>
@@ -74,26 +74,30 @@ enum JSONBReaders {
     @inline(__always)
     static func isJSONB(_ value: OpaquePointer?) -> Bool { sqlite3_value_type(value) == SQLITE_BLOB && JSONB.bytes(of: value) != nil }
 
-    /// Fails the call when a path through the document would end the process.
-    static func refuses(_ document: OpaquePointer?, _ call: OpaquePointer?) -> Bool {
-        guard !isJSONB(document), ContainerLabels.occur(in: document) else { return false }
-        CallFailure.reporting(to: call) { () throws(CallFailure) in throw .malformedJSON }
-        return true
-    }
-
-    /// For those of which only the first argument can be JSONB.
+    /// For those whose first argument is a document, and the only one that can be JSONB.
     @inline(__always)
     private static func read(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
-        if count > 1, refuses(arguments?[0], call) { return }
+        if count > 0, UnsafeJSON.refuses(arguments?[0], call) { return }
         if let direct = own[place].call, count == 0 || !isJSONB(arguments?[0]) { return direct(call, count, arguments) }
         translate(place, call, SQLArguments(start: arguments, count: Int(count)))
     }
 
     private static func build(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
         let values = SQLArguments(start: arguments, count: Int(count))
-        if count > 1, scalars[place].function.isEdit, refuses(values[0], call) { return }
+        let function = scalars[place].function
+        if count > 0, function.isEdit, UnsafeJSON.refuses(values[0], call) { return }
+        if function.createsPaths, UnsafeJSON.refusesPaths(of: values, call) { return }
         if let direct = own[place].call, !values.contains(where: { isJSONB($0) }) { return direct(call, count, arguments) }
         translate(place, call, values)
+    }
+
+    /// `json_valid` without flags, which reads a blob as text.
+    private static func validate(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
+        if ContainerLabels.occur(in: arguments?[0]) { return sqlite3_result_int(call, 0) }
+        if let direct = own[place].call { return direct(call, count, arguments) }
+        CallFailure.reporting(to: call) { () throws(CallFailure) in
+            try JSONBFunctions.passOn(call, SQLArguments(start: arguments, count: Int(count)), to: Function.valid.rawValue)
+        }
     }
 
     @inline(never)
@@ -103,7 +107,7 @@ enum JSONBReaders {
             if arguments.contains(where: { isJSONB($0) }) {
                 return try JSONBFunctions.answer(call, arguments, as: function, encodes: false)
             }
-            try JSONBFunctions.passOn(call, arguments, to: function)
+            try JSONBFunctions.passOn(call, arguments, to: function.rawValue)
         }
     }
 

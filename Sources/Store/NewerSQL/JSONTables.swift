@@ -1,27 +1,27 @@
 import CSQLite
 
-/// Has `json_each` and `json_tree` of an older SQLite refuse `ContainerLabels`, however a statement hands them their document.
+/// Has `json_each` and `json_tree` of an older SQLite refuse `UnsafeJSON`, however a statement hands them their document.
 ///
-/// Both are registered anew as SQLite's own modules, but for the call that takes the document.
+/// They are registered anew as SQLite's own modules, but for the call that takes the document.
 enum JSONTables {
     private struct Table {
         let name: String
         let module: UnsafeMutablePointer<sqlite3_module>
     }
 
-    /// They are the library's, and no connection's. `filter` is one function for both.
+    /// They are the library's, and no connection's. `filter` is one function for all.
     nonisolated(unsafe) private static let found: (tables: [Table], own: sqlite3_module) = QueryMemory.forPages {
-        guard let scratch = try? Connection.scratch() else { return ([], sqlite3_module()) }
+        guard let scratch = try? Connection.unguarded() else { return ([], sqlite3_module()) }
         defer { scratch.close() }
         var result = (tables: [Table](), own: sqlite3_module())
-        for name in ["json_each", "json_tree"] {
+        for name in ["json_each", "json_tree", "jsonb_each", "jsonb_tree"] {
             guard var module = module(of: name, scratch.handle) else { continue }
             result.own = module
             module.xFilter = { cursor, plan, label, count, arguments in
-                guard count > 0, ContainerLabels.occur(in: arguments?[0]) else {
+                guard count > 0, case .message(let message)? = UnsafeJSON.fault(in: arguments?[0]) else {
                     return JSONTables.found.own.xFilter(cursor, plan, label, count, arguments)
                 }
-                return JSONTables.refuse(cursor?.pointee.pVtab)
+                return JSONTables.refuse(cursor?.pointee.pVtab, message)
             }
             let kept = UnsafeMutablePointer<sqlite3_module>.allocate(capacity: 1)
             kept.initialize(to: module)
@@ -55,8 +55,8 @@ enum JSONTables {
         return nil
     }
 
-    private static func refuse(_ table: UnsafeMutablePointer<sqlite3_vtab>?) -> Int32 {
-        let message = "malformed JSON".utf8CString
+    private static func refuse(_ table: UnsafeMutablePointer<sqlite3_vtab>?, _ reason: String) -> Int32 {
+        let message = reason.utf8CString
         guard let table, let memory = sqlite3_malloc(Int32(message.count)) else { return SQLITE_NOMEM }
         message.withUnsafeBytes { UnsafeMutableRawBufferPointer(start: memory, count: $0.count).copyMemory(from: $0) }
         sqlite3_free(table.pointee.zErrMsg)

@@ -51,7 +51,7 @@ final class JoinedRows {
         }
     }
 
-    /// Gives the result: text, which is NULL without rows, or a container of JSONB.
+    /// Gives the result: text, which is NULL without rows, or a container of JSONB. A function with user data gives that as JSON text.
     ///
     /// - Parameter isLast: SQLite asks no more, and what was gathered goes.
     static func give(to call: OpaquePointer?, in container: JSONB.Kind?, isLast: Bool) {
@@ -62,7 +62,12 @@ final class JoinedRows {
             var result = SQLBytes(for: call)
             if let joined { try result.append(joined.content.bytes[joined.firstByte...]) }
             if let container { try JSONB.putHeader(container, size: result.count, at: 0..<0, in: &result) }
-            result.give(to: call, asText: container == nil)
+            guard container != nil, sqlite3_user_data(call) != nil else { return result.give(to: call, asText: container == nil) }
+            var text = SQLBytes(for: call)
+            try JSONBText(bytes: result.bytes).write(to: &text)
+            _ = consume result
+            text.give(to: call, asText: true)
+            sqlite3_result_subtype(call, JSONBFunctions.subtype)
         }
     }
 }

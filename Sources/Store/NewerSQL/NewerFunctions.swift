@@ -4,7 +4,7 @@ import CSQLite
 ///
 /// They have their own names, so a schema that calls them is that of a newer SQLite, too. A connection gets them when SQLite first misses
 /// one: who calls none pays nothing.
-package enum NewerFunctions {
+enum NewerFunctions {
     typealias Body = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
 
     /// `json_valid` with flags, as schemas have it: to an older SQLite a file is malformed in which one of its functions has other
@@ -77,21 +77,15 @@ package enum NewerFunctions {
         }
     }
 
-    /// Prepares a connection of SQLite's that is not the store's for a schema: where that calls functions, it gets these, and its own read
-    /// JSONB. False when there is no memory.
-    package static func install(onPlain database: OpaquePointer, for schema: String) -> Bool {
-        var scanner = SQLScanner(Array(schema.utf8))
-        var last: SQLScanner.Token?
-        while let token = scanner.next() {
-            if let last, case .symbol(let symbol) = token.kind,
-                (symbol.equals("-") && token.range.count > 1)
-                    || (symbol.equals("(") && AllowedSQL.functions.contains(folded(scanner.name(of: last))))
-            {
-                return JSONBReaders.install(on: database) && install(on: database)
+    /// Replaces the `concat_ws` of SQLite 3.44 to 3.50.1, which leaves out empty texts. False when there is no memory.
+    static func correctConcatenation(on database: OpaquePointer) -> Bool {
+        guard (3_044_000..<3_050_002).contains(sqlite3_libversion_number()) else { return true }
+        let body: Body = { call, count, arguments in
+            CallFailure.reporting(to: call) { () throws(CallFailure) in
+                try TextFunctions.concatenate(call, SQLArguments(start: arguments, count: Int(count)), isSeparated: true)
             }
-            last = token
         }
-        return true
+        return sqlite3_create_function_v2(database, "concat_ws", -1, flags, nil, body, nil, nil, nil) == SQLITE_OK
     }
 
     /// False when there is no memory.
@@ -113,7 +107,7 @@ package enum NewerFunctions {
             }
         }
         if version < 3_044_000 { codes.append(installJoining(on: database)) }
-        if version < 3_045_000 { codes += installGathering(on: database) }
+        if version < 3_045_000 { codes += ["jsonb_group_array", "jsonb_group_object"].map { installGathering($0, on: database) } }
         return codes.allSatisfy { $0 == SQLITE_OK }
     }
 
@@ -132,7 +126,8 @@ package enum NewerFunctions {
             }, nil)
     }
 
-    private static func installGathering(on database: OpaquePointer) -> [Int32] {
+    /// Defines `json_group_array`, `json_group_object`, or one of their forms for JSONB.
+    static func installGathering(_ name: String, on database: OpaquePointer) -> Int32 {
         let add: Body = { call, count, arguments in
             CallFailure.reporting(to: call) { () throws(CallFailure) in
                 try JSONBFunctions.gather(call, SQLArguments(start: arguments, count: Int(count)))
@@ -141,14 +136,16 @@ package enum NewerFunctions {
         let remove: Body = { call, _, _ in
             CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
         }
-        return [
-            sqlite3_create_window_function(
-                database, "jsonb_group_array", 1, jsonFlags, nil, add, { JoinedRows.give(to: $0, in: .array, isLast: true) },
-                { JoinedRows.give(to: $0, in: .array, isLast: false) }, remove, nil),
-            sqlite3_create_window_function(
-                database, "jsonb_group_object", 2, jsonFlags, nil, add, { JoinedRows.give(to: $0, in: .object, isLast: true) },
-                { JoinedRows.give(to: $0, in: .object, isLast: false) }, remove, nil),
-        ]
+        // `JoinedRows` gives JSON as text for a function that has user data.
+        let asText = UnsafeMutableRawPointer(bitPattern: name.hasPrefix("jsonb") ? 0 : 1)
+        if name.hasSuffix("array") {
+            return sqlite3_create_window_function(
+                database, name, 1, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .array, isLast: true) },
+                { JoinedRows.give(to: $0, in: .array, isLast: false) }, remove, nil)
+        }
+        return sqlite3_create_window_function(
+            database, name, 2, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .object, isLast: true) },
+            { JoinedRows.give(to: $0, in: .object, isLast: false) }, remove, nil)
     }
 }
 
@@ -156,22 +153,12 @@ extension Connection {
     /// What a statement is told during which SQLite compiled something, and missed a function that is there now.
     static let lateFunctions = "the schema changed while the statement began: ask again"
 
-    /// Has SQLite's functions for JSON read JSONB, as long as no statement runs. For connections that evaluate what users wrote.
-    func readJSONB() throws(StoreError) {
-        if readsJSONB { return }
-        guard JSONBReaders.install(on: handle) else {
-            throw .sqlite(code: SQLITE_NOMEM, message: "the functions for JSON cannot be defined", sql: nil)
-        }
-        readsJSONB = true
-    }
-
     /// Defines `NewerFunctions` and `DateFunctions` now. False when they were there, or cannot be had.
     @discardableResult
-    func addNewerFunctions() -> Bool {
+    package func addNewerFunctions() -> Bool {
         if hasNewerFunctions { return false }
         // They stay with the connection, and are no statement's memory.
         hasNewerFunctions = QueryMemory.forPages {
-            try? readJSONB()
             guard (try? DateFunctions.install(on: self)) != nil else { return false }
             return NewerFunctions.install(on: handle) && QueryFunctions.installNextVersion(on: self)
         }
@@ -180,7 +167,7 @@ extension Connection {
 
     /// What went wrong in compiling a text; nil when SQLite missed a function, and it is worth another try.
     func compileError(_ code: Int32, text: @autoclosure () -> [UInt8], sql: String?) -> StoreError? {
-        let (said, error) = (String(cString: sqlite3_errmsg(handle)), self.error(code, sql: sql))
+        let (said, error) = (errorMessage, self.error(code, sql: sql))
         return NewerFunctions.isMissing(said) && addNewerFunctions() ? nil : NewerSyntax.explained(error, in: text())
     }
 }
@@ -188,7 +175,7 @@ extension Connection {
 extension PreparedStatement {
     /// What went wrong in running it. To be asked before it is reset.
     func runError(_ code: Int32) -> StoreError {
-        let (message, error) = (String(cString: sqlite3_errmsg(connection.handle)), connection.error(code, sql: sql))
+        let (message, error) = (connection.errorMessage, connection.error(code, sql: sql))
         if NewerFunctions.isMissing(message), connection.addNewerFunctions() {
             return .sqlite(code: SQLITE_SCHEMA, message: Connection.lateFunctions, sql: sql)
         }

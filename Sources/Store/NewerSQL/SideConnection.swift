@@ -16,7 +16,7 @@ final class SideConnection {
         return key
     }()
 
-    private init() throws(StoreError) { connection = try Connection.scratch() }
+    private init() throws(StoreError) { connection = try Connection.unguarded() }
 
     deinit { connection.close() }
 

@@ -37,8 +37,7 @@ final class VisibleSchema {
     init(_ rights: Rights, for purpose: Purpose, of real: Connection) throws(StoreError) {
         (self.rights, self.purpose) = (rights, purpose)
         authorizer = RightsAuthorizer(rights, for: purpose)
-        connection = try Connection.scratch()
-        _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0)
+        connection = try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 0, hasLookaside: false)
         try connection.execute("PRAGMA page_size = 512")
         try connection.execute("PRAGMA temp_store = MEMORY")
         // The writer may have it, and then what REPLACE pushes out fires the triggers of deletions.

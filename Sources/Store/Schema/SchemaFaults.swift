@@ -31,6 +31,8 @@ struct SchemaFaults {
     /// Runs a statement. False when SQLite refuses it, which is then a violation.
     mutating func run(_ text: [UInt8], at place: Place, table: String?, _ bench: TableBench) throws(StoreError) -> Bool {
         do throws(StoreError) {
+            // The file's own text: after an ALTER TABLE, `text` is the rewritten one.
+            if let reason = HelperFunctions.refusal(of: self.text(place)) { throw .statementRefused(message: reason, sql: "") }
             try bench.run(text)
             return true
         } catch {

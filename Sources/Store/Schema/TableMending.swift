@@ -11,8 +11,9 @@ struct TableBench {
     }
 
     func run(_ text: [UInt8]) throws(StoreError) {
+        let text = try NewerCalls.fit(text, isSchema: true)?.text ?? text
         if let reason = AllowedSQL.refusal(ofSchema: text) { throw .statementRefused(message: reason, sql: "") }
-        try connection.prepareNext(try NewerCalls.fit(text, isSchema: true)?.text ?? text, from: 0).statement?.run()
+        try connection.prepareNext(text, from: 0).statement?.run()
     }
 
     /// Takes the table away that was tried, if it is there.

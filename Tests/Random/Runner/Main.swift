@@ -3,11 +3,13 @@ import RandomCases
 
 /// Runs random cases on all processors: `random-cases [COUNT [FIRST-SEED]] [rights]`. Prints how many schemas were accepted, the reasons
 /// of the others, and the first cases that failed; exits with 1 when there are any. With `rights` they are those of `RightsCase`.
+/// With `sql` it runs `FunctionFuzzProgram`, and COUNT is the number of calls.
 @main
 enum Main {
     static func main() async {
         let numbers = CommandLine.arguments.dropFirst().compactMap { UInt64($0) }
         let (count, first) = (numbers.first ?? 10_000, numbers.dropFirst().first ?? 0)
+        if CommandLine.arguments.contains("sql") { FunctionFuzzProgram.run(calls: Int(count), firstSeed: first) }
         let workers = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
         let isOfRights = CommandLine.arguments.contains("rights")
         var tally = Tally()

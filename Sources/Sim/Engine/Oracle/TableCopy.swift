@@ -3,10 +3,11 @@ import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
 
-/// An empty table like one of a node's, in a plain database of its own. It says which columns there are, and what SQLite makes of a value
+/// An empty table like one of a node's, in a database of its own. It says which columns there are, and what SQLite makes of a value
 /// that is stored in one of them, because a column whose type has changed shows it converted.
 final class TableCopy {
-    private let database: OpaquePointer
+    private let connection: Connection
+    private var database: OpaquePointer { connection.handle }
     private let table: String
     private let columns: Set<String>
 
@@ -17,28 +18,18 @@ final class TableCopy {
         var definition: String?
         while let row = try cursor.next() { if case .text(let text)? = row.first { definition = String(decoding: text, as: UTF8.self) } }
         guard let definition else { return nil }
-        var opened: OpaquePointer?
-        guard sqlite3_open_v2(":memory:", &opened, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, nil) == SQLITE_OK, let database = opened
-        else { throw .closed }
+        connection = try Connection.scratch()
+        connection.addNewerFunctions()
         // What is merged is not held against CHECK.
-        guard NewerFunctions.install(onPlain: database, for: definition),
-            sqlite3_exec(database, "PRAGMA ignore_check_constraints = ON", nil, nil, nil) == SQLITE_OK,
-            sqlite3_exec(database, definition, nil, nil, nil) == SQLITE_OK
-        else {
-            let message = String(cString: sqlite3_errmsg(database))
-            sqlite3_close_v2(database)
-            throw .sqlite(code: SQLITE_ERROR, message: message, sql: definition)
-        }
-        self.database = database
+        try connection.execute("PRAGMA ignore_check_constraints = ON")
+        try connection.execute(definition)
         self.table = WorkloadTable.quote(table)
         var present: Set<String> = []
-        Self.run(database, "SELECT name FROM pragma_table_info(?1)", [.text(table)]) { value in
+        Self.run(connection.handle, "SELECT name FROM pragma_table_info(?1)", [.text(table)]) { value in
             if case .text(let name) = value { present.insert(String(decoding: name, as: UTF8.self).lowercased()) }
         }
         columns = present
     }
-
-    deinit { sqlite3_close_v2(database) }
 
     func has(_ column: String) -> Bool { columns.contains(column.lowercased()) }
 

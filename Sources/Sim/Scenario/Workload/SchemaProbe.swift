@@ -21,13 +21,12 @@ package struct SchemaProbe: Sendable {
     /// Nil when there is no such table.
     package func shape(of table: String) -> WorkloadTable? { shapes.first { $0.name == table } }
 
-    /// Asks a plain database with the same tables for their columns.
+    /// Asks an empty database with the same tables for their columns.
     private static func examine(_ schema: [SchemaFile], _ tables: [String]) throws(StoreError) -> [WorkloadTable] {
-        var opened: OpaquePointer?
-        let code = sqlite3_open_v2(":memory:", &opened, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, nil)
-        guard code == SQLITE_OK, let database = opened else { throw .closed }
-        defer { sqlite3_close_v2(database) }
-        guard NewerFunctions.install(onPlain: database, for: schema.map(\.text).joined(separator: "\n")) else { throw .closed }
+        let connection = try Connection.scratch()
+        defer { connection.close() }
+        connection.addNewerFunctions()
+        let database = connection.handle
         for file in schema where sqlite3_exec(database, file.text, nil, nil, nil) != SQLITE_OK {
             throw .schema(file: file.path, line: 1, message: String(cString: sqlite3_errmsg(database)))
         }

@@ -1,0 +1,18 @@
+import CSQLite
+
+/// Replaces the functions of SQLite that some input can crash, or keep busy past every timeout.
+///
+/// Any connection may evaluate what users wrote, in an index, a default or a generated column, so `Connection` installs them when it opens.
+enum FunctionGuards {
+    static func install(on connection: Connection) throws(StoreError) {
+        let database = connection.handle
+        let guardsJSON =
+            !UnsafeJSON.mustBeRefused
+            || (JSONBReaders.install(on: database) && JSONDepthGuards.install(on: database) && JSONTables.install(on: database))
+        guard guardsJSON, NewerFunctions.correctConcatenation(on: database) else {
+            throw .sqlite(code: SQLITE_NOMEM, message: "out of memory: the SQL functions cannot be defined", sql: nil)
+        }
+        try LinearFunctions.install(on: connection)
+        try BoundedFunction.install(on: connection)
+    }
+}

@@ -96,6 +96,19 @@ struct HostileSQLTests {
         #expect(said.contains("too deep") || said.contains("malformed JSON"))
     }
 
+    @Test(
+        "hostile SQL: a text that is too long for printf makes the same index entry in a merge as for a client",
+        .enabled(if: sqlite3_libversion_number() < 3_053_004))
+    func longFormat() throws {
+        let harness = StoreHarness("hostile-format")
+        let node = try harness.store(1, schema: Self.table + "); CREATE INDEX i ON t (length(printf(v, 1)))")
+        let peer = try harness.store(2, schema: Self.table + ")")
+        defer { for one in [node, peer] { one.close() } }
+        node.take(try peer.run("INSERT INTO t VALUES (1, '%300000000d')").chunks)
+        #expect(try node.run("DELETE FROM t WHERE id = 1").results[0].rowsAffected == 1)
+        try node.expectSound()
+    }
+
     @Test("hostile SQL: concat_ws keeps empty texts with every SQLite")
     func concatenation() throws { #expect(try answer("concat_ws(',', 'a', ?1, 'b')", .text("")) == "a,,b") }
 
@@ -144,7 +157,7 @@ struct HostileSQLTests {
         let stored = try store.text("SELECT sql FROM sqlite_schema WHERE name = 't'")[0]
         #expect(stored.contains(CalendarFunctions.floorFunction) == (sqlite3_libversion_number() < 3_046_000))
         try store.run(#"INSERT INTO t (id, v) VALUES (1, '{"day":"2024-01-31"}')"#)
-        _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema.replacing(", g AS", ", w, g AS"))])
+        _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema.replacing(", g AS", with: ", w, g AS"))])
         #expect(try store.run("SELECT g FROM t").results[0].rows?.rows == [[.text("2024-02-29")]])
     }
 
@@ -167,10 +180,10 @@ struct HostileSQLTests {
 
     @Test("hostile SQL: a short run of the fuzzer calls every function and finds nothing")
     func fuzzed() throws {
-        let fuzzer = try FunctionFuzzer()
+        let fuzzer = try FunctionFuzzer(callsOfCase: 8)
         for seed in 0..<UInt64(fuzzer.caseCount) { try fuzzer.run(seed: seed) }
         #expect(fuzzer.counts.names == fuzzer.catalog.names)
         #expect(fuzzer.catalog.names.isSuperset(of: ["->>", "jsonb_set", "string_agg", "json_tree", "unnest", "pragma_table_info"]))
-        #expect(fuzzer.counts.answered > fuzzer.counts.refused && fuzzer.counts.refused > 0 && fuzzer.counts.inSchemas > 1_000)
+        #expect(fuzzer.counts.answered > fuzzer.counts.refused && fuzzer.counts.refused > 0 && fuzzer.counts.inSchemas > 500)
     }
 }

@@ -14,6 +14,7 @@ struct OwnFunctionsTests {
         init() throws {
             plain = try Connection.unguarded()
             own = try Connection.scratch()
+            try QueryFunctions.install(on: own)
         }
 
         func answers(_ sql: String, _ values: [Value]) -> [String] { [plain, own].map { answer(sql, values, $0) } }

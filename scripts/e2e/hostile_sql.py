@@ -1,6 +1,8 @@
 """SQL that used to crash SQLite or leave the budgets for queries is an error, and the agent keeps serving."""
 
+import contextlib
 import json
+import sqlite3
 
 from harness import Agent, Client, Workspace, check, check_equal, run, wait_until
 
@@ -53,6 +55,27 @@ def test_indexed_row(workspace: Workspace) -> None:
     wait_until(lambda: indexed.client().query("SELECT * FROM d") == [[2, "{}"]], 20, "the row with its default")
     plain.client().execute("DELETE FROM d WHERE id = 2")
     wait_until(lambda: indexed.client().query("SELECT * FROM d") == [], 20, "the deletion")
+
+
+def test_indexed_row_of_earlier_build(workspace: Workspace) -> None:
+    """Rows that an earlier build let into an index on json(v) can be deleted and overwritten, by a client and by a peer."""
+    table, index = "CREATE TABLE d (id INTEGER NOT NULL PRIMARY KEY, v TEXT NOT NULL DEFAULT '{}');", "CREATE INDEX i ON d (json(v))"
+    plain, indexed = workspace.cluster(2, schema=table)
+    plain.client().execute(["INSERT INTO d SELECT value, ? FROM generate_series(1, 4)", ['{["a"]:1}']])
+    wait_until(lambda: indexed.client().scalar("SELECT count(*) FROM d") == 4, 20, "the rows")
+    indexed.terminate()
+    # As an earlier build left it: entries that json(v) does not find again, and no record of the code that computed them.
+    with contextlib.closing(sqlite3.connect(indexed.database, isolation_level=None)) as database:
+        database.executescript("CREATE INDEX i ON d (hex(v)); DELETE FROM __patina_meta WHERE key = 'derived-by'")
+        database.execute("PRAGMA writable_schema = ON")
+        database.execute("UPDATE sqlite_schema SET sql = ? WHERE name = 'i'", (index,))
+    (indexed.directory / "schema.sql").write_text(table + index)
+    client = indexed.start().client()
+    client.execute("DELETE FROM d WHERE id = 1", "UPDATE d SET v = '[2]' WHERE id = 2")
+    plain.client().execute("DELETE FROM d WHERE id = 3", "UPDATE d SET v = '[4]' WHERE id = 4")
+    wait_until(lambda: client.query("SELECT * FROM d ORDER BY id") == [[2, "[2]"], [4, "[4]"]], 20, "the peer's changes")
+    indexed.cli("reload")
+    check_equal(client.query("SELECT id FROM d INDEXED BY i WHERE json(v) = '[4]'"), [[4]], "the row in the rebuilt index")
 
 
 def test_long_path(workspace: Workspace) -> None:

@@ -42,10 +42,14 @@ final class BoundedFunction {
     /// SQLite appends each letter by itself, also once the text is longer than any may be. From 3.41 on it does not.
     static let boundsLetters = sqlite3_libversion_number() < 3_041_000
 
+    /// `printf` answers NULL, not an error, for a text that is too long. Clients and merges have different length limits, so they would
+    /// compute different entries for an index. Here it has one limit for both.
+    private static let fixesLength = sqlite3_libversion_number() < 3_053_004
+
     /// Newer SQLites have the others.
     private static let all: [(name: String, work: Work)] = [
         ("json_patch", .members), ("jsonb_patch", .members), ("unhex", .bytes), ("printf", .letters), ("format", .letters),
-    ].filter { AllowedSQL.ofLibrary.contains($0.name) && ($0.work != .letters || boundsLetters) }
+    ].filter { AllowedSQL.ofLibrary.contains($0.name) && ($0.work != .letters || fixesLength) }
 
     /// Puts them in the place of SQLite's.
     static func install(on connection: Connection) throws(StoreError) {
@@ -93,7 +97,7 @@ final class BoundedFunction {
     /// Why a call takes too long; nil when it does not.
     private func refusal(_ arguments: UnsafeBufferPointer<OpaquePointer?>) -> String? {
         if work == .letters {
-            if FormatWork.letters(arguments, limit: Self.letters) <= Self.letters { return nil }
+            if !Self.boundsLetters || FormatWork.letters(arguments, limit: Self.letters) <= Self.letters { return nil }
             return "\(name)() takes too long: write less at once (%c repeats letters at most \(Self.letters) times)"
         }
         let size = Int(sqlite3_value_bytes(arguments[0]))
@@ -119,8 +123,9 @@ final class BoundedFunction {
     private func prepared(_ count: Int32, for call: OpaquePointer?) throws(StoreError) -> PreparedStatement {
         let opened = if let scratch { scratch } else { try Connection.unguarded() }
         scratch = opened
-        // Texts are as long as they may be where the function is called.
-        sqlite3_limit(opened.handle, SQLITE_LIMIT_LENGTH, sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1))
+        // Texts are as long as they may be where the function is called, but see `fixesLength`.
+        let limit = work == .letters ? Connection.largestRow : sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1)
+        sqlite3_limit(opened.handle, SQLITE_LIMIT_LENGTH, limit)
         if let statement = statements[count] { return statement }
         let parameters = count > 0 ? (1...count).map { "?\($0)" }.joined(separator: ", ") : ""
         let compiled = try opened.prepareUncached("SELECT \(name)(\(parameters))")

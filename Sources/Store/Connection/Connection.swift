@@ -278,7 +278,7 @@ package final class Connection {
 
     /// Bytes that a value or a row may take in a user's statement, those in between included: `hex(zeroblob(400000000))` fails before it
     /// takes any memory. Has room for a row with 16 values of `Limits.valueBytes`.
-    private static let largestRow: Int32 = 256 << 20
+    static let largestRow: Int32 = 256 << 20
 
     /// Bounds what the statements of users may make, or lifts the bound for our own, which handle whatever is there.
     func boundValues(_ isBounded: Bool) {

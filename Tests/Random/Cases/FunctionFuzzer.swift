@@ -27,6 +27,7 @@ public final class FunctionFuzzer {
 
     private let store: Store
     private let reader: StoreReader
+    private let callsOfCase: Int
     private let hasLargeValues: Bool
     private let announce: (String) -> Void
     private var values: HostileValues
@@ -34,7 +35,6 @@ public final class FunctionFuzzer {
     private var step = ""
     private var seed: UInt64 = 0
 
-    private static let callsOfCase = 24
     /// Rows of a result that are read: `generate_series` has billions.
     private static let rowLimit = 200
     /// Instructions of SQLite after which a query is interrupted.
@@ -44,8 +44,8 @@ public final class FunctionFuzzer {
     /// - Parameters:
     ///   - hasLargeValues: only for a process in which `QueryMemory` has a bound.
     ///   - announce: gets each call before it runs, to report it after a crash.
-    public init(hasLargeValues: Bool = false, announce: @escaping (String) -> Void = { _ in }) throws {
-        (self.hasLargeValues, self.announce) = (hasLargeValues, announce)
+    public init(callsOfCase: Int = 24, hasLargeValues: Bool = false, announce: @escaping (String) -> Void = { _ in }) throws {
+        (self.callsOfCase, self.hasLargeValues, self.announce) = (callsOfCase, hasLargeValues, announce)
         values = HostileValues(random: Random(seed: 0), hasLargeValues: hasLargeValues)
         store = try Self.open(1)
         _ = try store.applySchema([SchemaFile(path: "t.sql", text: "CREATE TABLE t (\(Self.columns)); CREATE INDEX i ON t (a)")])
@@ -149,7 +149,7 @@ public final class FunctionFuzzer {
 
     private func query(_ function: FunctionCatalog.Function) throws {
         counts.names.insert(function.name)
-        for _ in 0..<Self.callsOfCase {
+        for _ in 0..<callsOfCase {
             guard function.isAggregate else {
                 try ask("SELECT \(call(function) { argument(function.kind(at: $0)) })", mayWrite: true)
                 continue
@@ -168,7 +168,7 @@ public final class FunctionFuzzer {
         counts.names.insert(table.name)
         let isOfJSON = table.name.contains("json") || table.name.contains("unnest")
         // Most pragmas are refused at once, and would otherwise get most of the calls.
-        for _ in 0..<(table.name.hasPrefix("pragma_") ? Self.callsOfCase / 4 : Self.callsOfCase * 4) {
+        for _ in 0..<(table.name.hasPrefix("pragma_") ? callsOfCase / 4 : callsOfCase * 4) {
             let given = (0..<values.random.below(min(3, table.parameterCount) + 1)).map {
                 argument(isOfJSON ? ($0 == 0 || table.parameterCount > 2 ? .json : .path) : nil)
             }
@@ -219,7 +219,7 @@ public final class FunctionFuzzer {
         // The peer accepts every row, as during the rollout of a schema.
         _ = try peer.applySchema([SchemaFile(path: "t.sql", text: table + ")")])
         values = HostileValues(random: values.random, hasLargeValues: false)
-        for _ in 0..<Self.callsOfCase {
+        for _ in 0..<callsOfCase {
             let key = values.random.below(8)
             parameters = (0..<3).map { values.value(function.kind(at: $0)) }
             let write = begin(
@@ -235,7 +235,10 @@ public final class FunctionFuzzer {
         _ = begin("/* \(schema) */ the check, and the deletion of all rows")
         if let problem = try node.verify().first { throw Failure(description: problem) }
         try merge(try peer.transact([Statement("DELETE FROM t WHERE id % 2")]), into: node)
-        _ = try node.transact([Statement("DELETE FROM t WHERE id >= 0")])
+        do { _ = try node.transact([Statement("DELETE FROM t WHERE id >= 0")]) } catch {
+            // A merge has no budget, so it may have made an index entry that is larger than a client's budget.
+            guard case .busy = error else { throw error }
+        }
     }
 
     private func merge(_ outcome: TransactionOutcome, into node: Store) throws {

@@ -12,7 +12,7 @@ struct OwnFunctionsTests {
         let own: Connection
 
         init() throws {
-            plain = try Connection.scratch()
+            plain = try Connection.unguarded()
             own = try Connection.scratch()
             try QueryFunctions.install(on: own)
         }

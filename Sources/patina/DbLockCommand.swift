@@ -58,7 +58,8 @@ struct DbLock: ParsableCommand {
         }
         signal(SIGCHLD, SIG_DFL)
         let arguments = words.map { strdup($0) } + [nil]
-        let variables = Environment.variables.map { strdup("\($0.key)=\($0.value)") } + [nil]
+        let variables =
+            Environment.variables.filter { !Environment.isForMainProcess($0.key) }.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for text in arguments + variables { free(text) } }
         // Threads of Swift's pool block signals, which the command is not to inherit.
         var (attributes, none) = (posix_spawnattr_t(), sigset_t())

@@ -25,6 +25,15 @@ public enum Environment {
         return ["token", "bearer", "auth"].contains { name.contains($0) }
     }
 
+    /// Whether a variable is addressed by systemd to this process alone. A child that saw it could notify systemd in the agent's name, or
+    /// expect a watchdog or descriptors that it does not have.
+    package static func isForMainProcess(_ variable: String) -> Bool { mainProcessVariables.contains(variable) }
+
+    private static let mainProcessVariables: Set<String> = [
+        "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID", "LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "FDSTORE",
+        "SYSTEMD_EXEC_PID", "MEMORY_PRESSURE_WATCH", "MEMORY_PRESSURE_WRITE",
+    ]
+
     /// An absolute path, or `.` when the directory is gone.
     public static var workingDirectory: String {
         guard let path = getcwd(nil, 0) else { return "." }

@@ -7,7 +7,8 @@ import PatinaProtocol
 ///
 /// - Parameters:
 ///   - executable: a path, or a name that is looked for in `PATH`.
-///   - environment: all of the child's variables, but for those with secrets of this program's (`Environment.isSecret`).
+///   - environment: all of the child's variables, but for those with secrets of this program's (`Environment.isSecret`) and those
+///     that systemd addresses to this process (`Environment.isForMainProcess`).
 ///   - keepsSecrets: the child is this program again, and gets them as well.
 ///   - input: what its standard input is; nil: ours.
 ///   - output: where its standard output and error go; nil: where ours do.
@@ -18,7 +19,7 @@ package func spawnProcess(
     // A process that ignores it, as it may have been told by its parent, is not told how its children end (wait(2)).
     signal(SIGCHLD, SIG_DFL)
     var words = ([executable] + arguments).map { strdup($0) } + [nil]
-    let environment = environment.filter { keepsSecrets || !Environment.isSecret($0.key) }
+    let environment = environment.filter { (keepsSecrets || !Environment.isSecret($0.key)) && !Environment.isForMainProcess($0.key) }
     var variables = environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
     defer { for text in words + variables { free(text) } }
     var identifier: pid_t = 0

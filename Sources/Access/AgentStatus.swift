@@ -34,6 +34,8 @@ public struct AgentStatus: Hashable, Sendable {
     public var counters = NodeCounters()
     public var transport = QUICCounters()
     package var compression = CompressionCounters()
+    /// Versions, rows and templates that are skipped because they crashed the agent.
+    package var quarantined = 0
     /// Nil unless the node takes one.
     package var copy: IncomingCopy?
 

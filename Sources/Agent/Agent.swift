@@ -129,7 +129,8 @@ public struct Agent: Sendable {
         let consul: Task<Void, Never>?
         do throws(AgentError) {
             consul = try configuration.copyConsul(doors.addresses, log.logger(label: "patina.consul"))
-            templates = try AgentTemplates.start(configuration, doors.addresses, doors.tokens, log.logger(label: "patina.templates"))
+            templates = try AgentTemplates.start(
+                configuration, doors.addresses, doors.tokens, node.quarantine, log.logger(label: "patina.templates"))
         } catch {
             ending()
             await doors.close()
@@ -139,7 +140,12 @@ public struct Agent: Sendable {
         reloader.begin { [logger] in await doors.reload(logger) }
         announce(doors.addresses, node.actor, notifier)
         MappedCode.letGo()
-        let failure = await failure(of: node, until: end, notifier)
+        let watchdog = notifier.feedWatchdog {
+            await node.ping()
+            await doors.ping()
+        }
+        let failure = await failure(of: node, until: end)
+        watchdog?.cancel()
         reloader.end()
         ending()
         templates.stop()
@@ -167,19 +173,13 @@ public struct Agent: Sendable {
         notifier.send("READY=1\nSTATUS=serving on \(api.joined(separator: ", "))")
     }
 
-    /// Waits, feeding the watchdog meanwhile. Nil when the agent was asked to end.
-    private func failure(of node: any AgentNode, until end: OneShot<Void>, _ notifier: SystemdNotifier) async -> StoreError? {
+    /// Waits for the end. Nil when the agent was asked to end.
+    private func failure(of node: any AgentNode, until end: OneShot<Void>) async -> StoreError? {
         await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await node.untilFatal() }
             group.addTask {
                 _ = await end.wait()
                 return nil
-            }
-            if let period = notifier.watchdogPeriod {
-                group.addTask {
-                    while (try? await Task.sleep(for: period)) != nil { notifier.send("WATCHDOG=1") }
-                    return nil
-                }
             }
             defer { group.cancelAll() }
             return await group.next() ?? nil

@@ -73,6 +73,7 @@ public final class Store {
     public private(set) var notes: [String]
     /// Whoever runs other transactions on this store can have long merges give way to them.
     public var courtesy = MergeCourtesy()
+    @exclusivity(unchecked) var crashGuard = CrashGuard()
     private var isCommitting = false
     /// A transaction was taken back, and what it changed in memory could not be read again: that comes before the next one.
     private var isMemoryStale = false
@@ -253,7 +254,8 @@ public final class Store {
 
     /// Does what a node asks for. Never throws: what fails is in the result, and in `failure` when it is for good.
     public func perform(_ operation: StoreOperation) -> StoreResult {
-        courtesy.begin()
+        if !crashGuard.isSplitting { courtesy.begin() }
+        if crashGuard.splitsBatches, case .apply(let chunks, let empties) = operation { return applyIsolated(chunks, empties) }
         do throws(StoreError) {
             try checkUsable()
             switch operation {
@@ -303,6 +305,7 @@ public final class Store {
         guard error.isFatal, failure == nil else { return }
         // A file that somebody has overwritten looks damaged.
         if files.isWatching, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
+        if failure == nil { crashGuard.failed(with: error) }
         failure = failure ?? error
     }
 
@@ -310,9 +313,11 @@ public final class Store {
     /// what `body` may have changed in memory is read again if `changesMemory` says so.
     func write<Result>(changesMemory: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         let changes = overlay.changes
+        defer { crashGuard.endTransaction() }
         do throws(StoreError) {
             try beginWriting()
             let result = try body()
+            crashGuard.willCommit()
             context.phase = .own
             isCommitting = true
             try commitWriting()

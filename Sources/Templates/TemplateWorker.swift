@@ -32,7 +32,9 @@ public final class TemplateWorker: Sendable {
         self.report = report
     }
 
-    public func start() { startThread(named: "template") { self.run() } }
+    public func start() { start(guardedBy: RenderingGuard()) }
+
+    package func start(guardedBy gate: RenderingGuard) { startThread(named: "template") { self.run(gate) } }
 
     /// Renders at once, and writes the text also over what somebody edited.
     public func lookAgain() { bell.ask() }
@@ -40,7 +42,7 @@ public final class TemplateWorker: Sendable {
     /// Ends the thread when it is done with what it does.
     public func stop() { bell.end() }
 
-    private func run() {
+    private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule)
         let database = WatchingDatabase(client, bell)
         var output = TemplateOutput(rule)
@@ -49,6 +51,10 @@ public final class TemplateWorker: Sendable {
         var said: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
         while !bell.isOver {
+            guard gate.begin() else {
+                _ = bell.wait(until: .now + Self.looking)
+                continue
+            }
             var retry: Instant?
             var complaints: [TemplateEvent] = []
             func say(_ event: TemplateEvent) {
@@ -63,10 +69,12 @@ public final class TemplateWorker: Sendable {
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { say(.warned(warning)) }
                 if !database.unfollowed.isEmpty { say(.warned(database.unfollowed.joined(separator: "\n"))) }
+                gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
             } catch {
                 say(.failed(error.description))
+                gate.end()
                 retry = .now + pause
                 pause = min(pause * 2, Self.pauses.upperBound)
             }

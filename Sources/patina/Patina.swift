@@ -21,7 +21,7 @@ struct Patina: ParsableCommand {
         subcommands: [
             AgentCommand.self, Query.self, Execute.self, FeedCommand.self, TemplateCommand.self, ServiceCommand.self, ConsulCommand.self,
             StatusCommand.self,
-            InitCommand.self, ConfigCommand.self, TableCommand.self, TokenCommand.self, ImportCommand.self,
+            InitCommand.self, ConfigCommand.self, TableCommand.self, QuarantineCommand.self, TokenCommand.self, ImportCommand.self,
             SyncCommand.self, ActorCommand.self, SubsCommand.self, LogCommand.self, PlumtreeCommand.self, ReloadDictionaries.self,
             Cluster.self, Reload.self, BackupCommand.self, RestoreCommand.self, TLS.self, Db.self, SchemaCommand.self, Sim.self,
             Live.self, Compare.self, Dev.self,

@@ -120,9 +120,12 @@ struct TableSwitchOptions: ParsableArguments {
 }
 
 extension GlobalOptions {
-    fileprivate func ask(_ order: TableOrder) async throws -> JSONValue {
+    fileprivate func ask(_ order: TableOrder) async throws -> JSONValue { try await document(for: .table(order)) }
+
+    /// The one document with which the agent answers a command.
+    func document(for command: AdminCommand) async throws -> JSONValue {
         do {
-            guard let answer = try await AdminClient(path: adminSocket()).send(.table(order)).first else {
+            guard let answer = try await AdminClient(path: adminSocket()).send(command).first else {
                 throw Failure("the agent gave no answer")
             }
             return answer

@@ -46,6 +46,7 @@ public enum AdminCommand: Hashable, Sendable {
     case snapshot
     case service(ServiceOrder)
     case table(TableOrder)
+    case quarantine(QuarantineOrder)
     case setLogFilter(String)
     case resetLogFilter
 
@@ -126,6 +127,11 @@ public enum AdminCommand: Hashable, Sendable {
                 throw Malformed(description: "Table takes \"List\", or Pause or Resume with a name, and wait_secs from 0 to 50")
             }
             self = .table(order)
+        case (let name, let content) where name.hasPrefix("Quarantine."):
+            guard let order = QuarantineOrder(tag: String(name.dropFirst(11)), content) else {
+                throw Malformed(description: "Quarantine takes \"List\", \"Retry\", or Retry with an id")
+            }
+            self = .quarantine(order)
         case ("Log.Reset", .null): self = .resetLogFilter
         case ("Log.Set", let arguments):
             guard let filter = (try? AdminArguments(["filter"], in: arguments, of: "Log Set").optionalText("filter")) ?? nil else {
@@ -176,6 +182,7 @@ public enum AdminCommand: Hashable, Sendable {
             case .snapshot: .string("Snapshot")
             case .service(let order): .members(("Service", order.json))
             case .table(let order): .members(("Table", order.json))
+            case .quarantine(let order): .members(("Quarantine", order.json))
             case .setLogFilter(let filter): .members(("Log", .members(("Set", .members(("filter", .string(filter)))))))
             case .resetLogFilter: .members(("Log", .string("Reset")))
             }

@@ -70,6 +70,7 @@ struct AdminService: Sendable {
         case .reloadDictionaries: return await reloadDictionaries(in: dialect)
         case .service(let order): return await perform(order)
         case .table(let order): return await order.answer(by: backend)
+        case .quarantine(let order): return await order.answer(by: backend)
         case .snapshot:
             // The socket, which has the connection, sends it itself.
             return [.failure("this agent sends no snapshots")]
@@ -203,7 +204,7 @@ extension AdminCommand {
         case .reloadDictionaries: [.info("reloading zstd compression dictionaries from configured dict_dir...")]
         case .ping, .speak, .allMembers, .rejoin, .reconnect, .audit, .reconcileGaps, .processBufferedChanges, .actorVersion,
             .overview, .subscriptions,
-            .subscription, .treeStatistics, .snapshot, .service, .table, .setLogFilter, .resetLogFilter:
+            .subscription, .treeStatistics, .snapshot, .service, .table, .quarantine, .setLogFilter, .resetLogFilter:
             []
         }
     }

@@ -118,6 +118,9 @@ struct AgentDoors: Sendable {
         }
     }
 
+    /// Returns after a round trip through the HTTP loop.
+    func ping() async { _ = try? await house.loop.submit {} }
+
     /// Accepts nothing more, and ends the node while requests that wait for it still get their answers: a transaction is committed and
     /// its client told so, or it is taken back and refused.
     func close() async {

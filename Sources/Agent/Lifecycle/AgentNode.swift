@@ -6,6 +6,11 @@ import PatinaStore
 /// A backend that is also started and ended: a `NodeRuntime`, or a stand-in for it in a test.
 protocol AgentNode: AgentBackend {
     var gossipAddress: Address { get }
+    /// Nil when crashes are not recorded.
+    var quarantine: Quarantine? { get }
+
+    /// Returns after a round trip through the node's loop.
+    func ping() async
 
     /// Tells other nodes a new address, if there is one: `external`, or one that this machine has. Returns it; nil when it is the old one.
     func advertise(_ external: Address?) async -> Address?
@@ -21,6 +26,8 @@ protocol AgentNode: AgentBackend {
 }
 
 extension AgentNode {
+    var quarantine: Quarantine? { nil }
+    func ping() async {}
     func advertise(_ external: Address?) async -> Address? { nil }
     func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }

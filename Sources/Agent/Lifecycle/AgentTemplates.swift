@@ -1,4 +1,5 @@
 import PatinaLogging
+import PatinaRuntime
 import PatinaTemplates
 
 /// The templates of an agent's configuration. They ask the agent as any program on the host does.
@@ -7,7 +8,8 @@ struct AgentTemplates: Sendable {
 
     /// - Throws: `AgentError` when the agent's own API cannot be used with this configuration.
     static func start(
-        _ configuration: AgentConfiguration, _ addresses: Agent.Addresses, _ tokens: TokenKeeper?, _ logger: Logger
+        _ configuration: AgentConfiguration, _ addresses: Agent.Addresses, _ tokens: TokenKeeper?, _ quarantine: Quarantine?,
+        _ logger: Logger
     ) throws(AgentError) -> AgentTemplates {
         guard !configuration.templates.isEmpty else { return AgentTemplates(workers: []) }
         let clients = try configuration.templates.map { (rule) throws(AgentError) in
@@ -25,7 +27,12 @@ struct AgentTemplates: Sendable {
                 }
             }
         }
-        for worker in workers { worker.start() }
+        for (rule, worker) in zip(configuration.templates, workers) {
+            worker.start(
+                guardedBy: RenderingGuard(
+                    begin: { quarantine?.beginRendering(source: rule.source, destination: rule.destination) ?? true },
+                    end: { quarantine?.endRendering() }))
+        }
         return AgentTemplates(workers: workers)
     }
 

@@ -36,6 +36,8 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
     runtime.troubles = configuration.troubles
+    runtime.quarantine = Quarantine(
+        database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     runtime.quic.source = configuration.gossip.source
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.idleConnections = configuration.gossip.idleConnections

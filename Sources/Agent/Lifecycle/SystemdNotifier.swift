@@ -18,6 +18,18 @@ struct SystemdNotifier: Sendable {
             ? environment["WATCHDOG_USEC"].flatMap(Int64.init).flatMap { $0 > 1 ? .microseconds($0 / 2) : nil } : nil
     }
 
+    /// Feeds the watchdog each time `roundTrip` returns, until the task is cancelled. Nil when there is no watchdog. The task is
+    /// unstructured, so that a shutdown does not wait for a round trip that is stuck.
+    func feedWatchdog(after roundTrip: @escaping @Sendable () async -> Void) -> Task<Void, Never>? {
+        guard let watchdogPeriod else { return nil }
+        return Task {
+            while (try? await Task.sleep(for: watchdogPeriod)) != nil {
+                await roundTrip()
+                if !Task.isCancelled { send("WATCHDOG=1") }
+            }
+        }
+    }
+
     /// - Parameter state: lines such as `READY=1`.
     func send(_ state: String) {
         guard let path else { return }

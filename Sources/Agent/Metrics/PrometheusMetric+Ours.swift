@@ -19,6 +19,9 @@ extension PrometheusMetric {
             value: { $0.condition?.behind.inSeconds }),
         PrometheusMetric("patina_missing_versions", .gauge, "versions that are known of and not here", count: { $0.missingVersions }),
         PrometheusMetric(
+            "patina_quarantined", .gauge, "versions, rows and templates that are [skipped](quarantine.md) because they crashed the agent",
+            count: { UInt64($0.status.quarantined) }),
+        PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
             "how long the writes of a region took to get here over the last two minutes, as quantiles 0.5 and 0.99. No series without "
                 + "writes; `none` for hosts that say no region"

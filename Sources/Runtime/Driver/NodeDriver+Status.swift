@@ -56,6 +56,9 @@ extension NodeDriver {
         let isReady = hasCaughtUp
         guard let watch else { return nil }
         var status = running?.status
+        if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
+            status?.include(quarantined: reports.map(\.entry.work), beside: ledger)
+        }
         status?.lag99 = watch.lag99(now: .now)
         status?.counters = watch.counters
         status?.copy = watch.copies.progress

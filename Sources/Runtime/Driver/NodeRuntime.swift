@@ -72,6 +72,7 @@ public final class NodeRuntime: AgentBackend {
         self.ownLoop = ownLoop
         troubleKeeper = TroubleKeeper(configuration, watchdog: watchdog, logger: logger)
         keepReadingForTroubles()
+        keepReviewingQuarantine()
     }
 
     // MARK: Start
@@ -117,6 +118,7 @@ public final class NodeRuntime: AgentBackend {
         do {
             let loop = try configuration.loop ?? EventLoop.start(named: "patina-node")
             if configuration.loop == nil { ownLoop = loop }
+            if let quarantine = configuration.quarantine { try await opened.writer.guardMerges(by: quarantine) }
             let cluster = try await opened.writer.cluster(configured: configuration.cluster, logger: logger)
             let schema = configuration.schema
             let allowDestructive = configuration.allowDestructiveSchema
@@ -319,6 +321,9 @@ public final class NodeRuntime: AgentBackend {
 
     /// Closes every connection to other nodes. They are made anew when they are wanted, which is at once.
     public func closeConnections() async { await ask { $0.closeConnections() } }
+
+    /// Returns after a round trip through the node's loop.
+    package func ping() async { await ask { _ in } }
 
     @discardableResult
     func ask<Answer: Sendable>(_ question: @escaping @Sendable (NodeDriver) -> Answer) async -> Answer? {

@@ -52,6 +52,8 @@ public struct RuntimeConfiguration: Sendable {
     public var limits = Limits()
     package var compression = CompressionSettings()
     package var troubles = TroubleSettings()
+    /// Nil: crashes are not recorded, and the process keeps its signal handlers.
+    package var quarantine: Quarantine?
     /// How often bootstrap names are resolved, and how often while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)

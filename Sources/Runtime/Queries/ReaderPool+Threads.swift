@@ -34,6 +34,7 @@ extension ReaderPool {
     }
 
     private func run(_ thread: ReaderThread) {
+        CrashRecorder.watchQueryThread()
         let number = ThreadNumber.current
         state.withLock { _ in thread.number = number }
         Attendant.serving { attendant in

@@ -55,6 +55,7 @@ final class LongQueries: LongRuns {
 
     private func perform(_ first: Running) {
         ThreadNumber.current.giveWay()
+        CrashRecorder.watchQueryThread()
         var next: Running? = first
         while let running = next {
             let (began, worked) = (Instant.now, Instant.ofThread)

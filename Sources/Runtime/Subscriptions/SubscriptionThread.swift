@@ -114,6 +114,7 @@ final class SubscriptionThread: Sendable {
     // MARK: The thread
 
     private func run(_ subscriptions: Subscriptions, _ logger: Logger) {
+        CrashRecorder.watchQueryThread()
         var clients: [JobID: Subscriptions.ClientNumber] = [:]
         var rested = Instant.zero
         var failures = CauseLog()

@@ -73,6 +73,7 @@ extension NodeDriver {
         look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
             Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
         }
+        look.symptoms += configuration.quarantine?.symptoms ?? []
         look.symptoms += watch.symptoms(sight)
         look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }

@@ -13,6 +13,9 @@ extension Store {
         var doubt: AuditDoubt?
         do throws(StoreError) {
             try write(changesMemory: true) { () throws(StoreError) in
+                guard crashGuard.admit(GuardedWork(table: table.name, key: wanted.key)) else {
+                    throw .statementRefused(message: "the row is quarantined", sql: "")
+                }
                 guard let own = try RowAuditor(clocks: clocks).row(wanted.key, of: audited, withOrigins: false), own.stamp == present else {
                     isOutdated = true
                     return

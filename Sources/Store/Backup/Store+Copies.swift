@@ -70,6 +70,7 @@ extension Store {
         if cache < -Self.copyCacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.copyCacheKiB)") }
         defer { try? connection.execute("PRAGMA cache_size = \(cache)") }
         return try write(changesMemory: true) { () throws(StoreError) in
+            guard crashGuard.admit(.snapshot) else { throw .noCopy("installing snapshots is quarantined") }
             context.setCapturing(false)
             defer { context.setCapturing(true) }
             return try body()
@@ -79,6 +80,7 @@ extension Store {
     /// Throws where replacing the rows would lose something, or do something else besides.
     private func checkFitForCopy() throws(StoreError) {
         try clocks.checkPlainForCopy()
+        guard crashGuard.policy.takesSnapshots else { throw .noCopy("replicated rows have crashed this agent") }
         guard !isPausing else { throw .noCopy("a table is paused") }
         let listing = try SchemaListing(connection)
         for table in catalog.tables {

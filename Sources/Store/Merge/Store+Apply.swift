@@ -84,7 +84,8 @@ struct ApplyBatch {
     /// the plain case: the pieces are then to be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
         guard !usesSavepoints, let last = pieces.last, last.id.version <= store.numbers.accepted(of: last.id.actor),
-            last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id)
+            last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id),
+            store.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
         else { return false }
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: store.catalog)
@@ -152,6 +153,9 @@ struct ApplyBatch {
     mutating func apply(_ chunk: Chunk) throws(StoreError) {
         // Also when an earlier chunk of the batch brought it.
         if store.ledger.contains(chunk.id) { return }
+        guard store.crashGuard.admit(GuardedWork(chunk.id.actor, version: chunk.id.version)) else {
+            return refused.append(store.quarantineRefusal(of: chunk.id))
+        }
         do throws(MergeFailure) {
             try merge(chunk)
         } catch {
@@ -178,7 +182,7 @@ struct ApplyBatch {
 
     mutating func apply(_ empty: EmptyVersions) throws(StoreError) {
         let entry = store.ledger[empty.actor]
-        guard !(entry?.incomplete(in: empty.versions).isEmpty ?? false) else { return }
+        guard !(entry?.incomplete(in: empty.versions).isEmpty ?? false), store.crashGuard.admit(.merges) else { return }
         let site = try store.sites.makeOrdinal(of: empty.actor, store.connection)
         let hasPartials = entry?.partials.keys.contains { empty.versions.contains($0) } ?? false
         if hasPartials {

@@ -100,6 +100,7 @@ extension Store {
     /// Writes anew what is held of a row, and forgets what was overwritten since.
     /// - Parameter onlyWaiting: a row that shows conversions alone shows them already.
     private func reapplyHeld(of key: [UInt8], in table: Table, onlyWaiting: Bool = false) throws(StoreError) {
+        guard crashGuard.admit(GuardedWork(table: table.name, key: key)) else { return }
         let cells = HeldCells(clocks: clocks)
         try cells.dropRetired(of: table, key: key)
         let held = try cells.read(table, key: key)
@@ -117,6 +118,7 @@ extension Store {
         for cell in held where !current.contains(where: { $0.column == cell.column }) {
             try cells.drop(cell.column, of: table, key: key)
         }
+        crashGuard.suspend()
     }
 
     private func row(of key: [UInt8], in table: Table) throws(StoreError) -> (rowid: Int64, values: [Value], clock: RowClock)? {
@@ -136,7 +138,7 @@ extension Store {
     func retryHeld(_ cursor: HeldCursor) throws(StoreError) -> HeldCursor? {
         var cursor = cursor
         if let last = cursor.row {
-            let rows = try HeldRows(clocks: clocks).read(behind: last, atMost: Self.maintenanceRows)
+            let rows = try HeldRows(clocks: clocks).read(behind: last, atMost: heldRetryRows)
             cursor.row = rows.last.map { ($0.site, $0.version, Int64($0.sequence)) }
             guard !rows.isEmpty else { return cursor }
             var batch = ApplyBatch(store: self, usesSavepoints: true)
@@ -152,7 +154,7 @@ extension Store {
             """
             SELECT DISTINCT table_id, key FROM __patina_held
             WHERE \(cursor.isThorough ? "" : "reason IS NOT NULL AND ")(table_id, key) > (?1, ?2)
-            ORDER BY table_id, key LIMIT \(Self.maintenanceRows)
+            ORDER BY table_id, key LIMIT \(heldRetryRows)
             """)
         try statement.bind(1, cursor.value.table)
         try statement.bind(2, blob: cursor.value.key)
@@ -176,6 +178,7 @@ extension Store {
 extension ApplyBatch {
     /// Merges what a version did to a row that could not exist here, if it can by now.
     mutating func retry(_ kept: HeldRows.Kept) throws(StoreError) {
+        guard store.crashGuard.admit(GuardedWork(table: kept.table.name, key: kept.change.key)) else { return }
         let rows = HeldRows(clocks: store.clocks)
         guard
             let stored = try Bookkeeping.readVersion(store.connection, site: kept.site, kept.version, actor: store.sites.actors[kept.site]),

@@ -95,6 +95,7 @@ extension ApplyBatch {
     /// Merges a version that waits, if the schema fits it by now. Otherwise what its chunks account for may have grown.
     mutating func retry(site: Int, version: UInt64) throws(StoreError) {
         let actor = store.sites.actors[site]
+        guard store.crashGuard.admit(GuardedWork(actor, version: version)) else { return }
         if try retrySeparately(site: site, actor: actor, version: version) { return }
         let pieces = try Bookkeeping.readBuffered(store.connection, site: site, actor: actor, version...version, withBodies: true)
         guard let last = pieces.last?.chunk else { return }

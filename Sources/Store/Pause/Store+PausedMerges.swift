@@ -115,6 +115,7 @@ extension Store {
     /// Those that cannot be merged go on waiting.
     func mergeWaiting(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
+        if crashGuard.policy.splitsGroups, places.count > 1 { return try mergeWaitingIsolated(places) }
         var batch = ApplyBatch(store: self, usesSavepoints: true)
         return try write(changesMemory: true) { () throws(StoreError) in
             context.stopCapturing()

@@ -137,7 +137,7 @@ extension Store {
         var bytes: Int64 = 0
         while try statement.step() {
             bytes += statement.integer(2)
-            if bytes > Self.retriedBytes, !versions.isEmpty { break }
+            if bytes > Self.retriedBytes || crashGuard.policy.isIsolating, !versions.isEmpty { break }
             versions.append(
                 WaitingPlace(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1)))
         }

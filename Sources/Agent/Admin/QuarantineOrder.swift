@@ -1,0 +1,57 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaRuntime
+import PatinaStore
+
+/// What is asked about work that has crashed the agent (`docs/quarantine.md`).
+public enum QuarantineOrder: Hashable, Sendable {
+    case list
+    /// Retries the entry with this id, or all entries.
+    case retry(id: String?)
+
+    /// - Parameter tag: `List` or `Retry`; the result is nil for other tags, and for content that does not fit.
+    init?(tag: String, _ content: JSONValue) {
+        switch (tag, content) {
+        case ("List", .null): self = .list
+        case ("Retry", .null): self = .retry(id: nil)
+        case ("Retry", .object):
+            guard let id = content["id"]?.string else { return nil }
+            self = .retry(id: id)
+        default: return nil
+        }
+    }
+
+    var json: JSONValue {
+        switch self {
+        case .list: .string("List")
+        case .retry(let id): id.map { .members(("Retry", .members(("id", .string($0))))) } ?? .string("Retry")
+        }
+    }
+
+    func answer(by backend: any AgentBackend) async -> [AdminResponse] {
+        guard let node = backend as? NodeRuntime, let quarantine = node.quarantine else { return [.failure("this node has no quarantine")] }
+        switch self {
+        case .list: return [.json(.members(("quarantined", .array(quarantine.reports.map(Self.describe))))), .success]
+        case .retry(let id):
+            do throws(StoreError) {
+                let released = try await node.retryQuarantined(id)
+                if let id, released.isEmpty {
+                    return [.failure("'\(id.prefix(200))' is not quarantined: `patina quarantine list` prints the ids")]
+                }
+                return [.json(.members(("retried", .array(released.map(Self.describe))))), .success]
+            } catch {
+                return [error == .closed ? .shuttingDown : .failure(error.description)]
+            }
+        }
+    }
+
+    private static func describe(_ report: QuarantineReport) -> JSONValue {
+        func text(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
+        let work = report.entry.work
+        return .members(
+            ("id", .string(report.id)), ("kind", .string("\(work.kind)")), ("actor", text(work.version?.actor.description)),
+            ("version", work.version.map { .unsigned($0.version) } ?? .null), ("table", text(work.table)),
+            ("template", text(report.template)), ("cause", .string(report.cause)), ("crashes", .integer(Int64(report.entry.crashes))),
+            ("since", .string(report.since)), ("problem", .string(report.problem)))
+    }
+}

@@ -1,0 +1,73 @@
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+import PatinaStore
+
+extension WriterThread {
+    /// Opens the quarantine and puts the store's merges under it. To be called before anything is merged.
+    func guardMerges(by quarantine: Quarantine) async throws(StoreError) {
+        try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+            quarantine.open()
+            store.guardMerges(note: CrashRecorder.watchThread(), recordFatalError: CrashRecorder.recordFatalError)
+            store.review(quarantine)
+        }
+    }
+}
+
+extension Store {
+    /// Drops the versions that have become complete here, and adopts what is left. Returns true when work was released.
+    @discardableResult
+    fileprivate func review(_ quarantine: Quarantine) -> Bool {
+        quarantine.prune { work in work.version.map { ledger.isComplete($0.actor, $0.version) } ?? false }
+        return adopt(quarantine.mergePolicy)
+    }
+}
+
+extension NodeRuntime {
+    private static let reviewPeriod = Duration.seconds(1)
+    /// After so many reviews, sync asks for quarantined versions again: one that has been overwritten comes as empty, which closes its gap.
+    private static let reviewsPerFetch = 60
+
+    /// Nil when the runtime was configured without one.
+    package var quarantine: Quarantine? { driver.configuration.quarantine }
+
+    /// Releases the entry with this `QuarantineReport.id`, or all entries, and returns them. The work is retried by the next review, so
+    /// that the caller can answer before it crashes again.
+    package func retryQuarantined(_ id: String?) async throws(StoreError) -> [QuarantineReport] {
+        try await writer.request(lane: .control, timeout: nil) { [quarantine] (_: Store) throws(StoreError) in quarantine?.retry(id) ?? [] }
+    }
+
+    /// Keeps the store in step with the quarantine. Entries only come at a start, so this ends with the last one.
+    func keepReviewingQuarantine() {
+        guard let quarantine, !quarantine.isEmpty else { return }
+        Task { [writer, driver] in
+            for count in 1... {
+                try await Task.sleep(for: Self.reviewPeriod)
+                let isLast = quarantine.isEmpty
+                let hasReleased = try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+                    store.review(quarantine)
+                }
+                let isFetchDue = count % Self.reviewsPerFetch == 0 && quarantine.reports.contains { $0.entry.work.kind == .version }
+                if hasReleased || isFetchDue { driver.loop.execute { driver.storeChanged([.schemaChanged]) } }
+                if isLast { return }
+            }
+        }
+    }
+}
+
+extension AgentStatus {
+    /// Counts quarantined versions as gaps, also those that no peer has offered since the start and those that are buffered here.
+    mutating func include(quarantined: [GuardedWork], beside ledger: VersionLedger) {
+        self.quarantined = quarantined.count
+        for name in quarantined.compactMap(\.version) where !ledger.isComplete(name.actor, name.version) {
+            let place = progress.firstIndex { $0.actor >= name.actor } ?? progress.count
+            if place == progress.count || progress[place].actor != name.actor {
+                progress.insert(Progress(actor: name.actor, head: 0, needs: IntervalSet(), partials: []), at: place)
+            }
+            guard !progress[place].needs.contains(name.version) else { continue }
+            progress[place].needs.insert(name.version)
+            progress[place].head = max(progress[place].head, name.version)
+            if gaps < .max { gaps += 1 }
+        }
+    }
+}

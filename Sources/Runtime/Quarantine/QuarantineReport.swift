@@ -1,0 +1,61 @@
+import Glibc
+import PatinaProtocol
+import PatinaStore
+
+/// An entry of the quarantine in the words that operators see.
+package struct QuarantineReport: Hashable, Sendable {
+    package let entry: QuarantineList.Entry
+    /// The source of a template; nil for other work.
+    package let template: String?
+
+    /// What `patina quarantine retry` takes.
+    package var id: String { Self.id(of: entry.work) }
+
+    static func id(of work: GuardedWork) -> String {
+        if let version = work.version { return "\(version.actor)/\(version.version)" }
+        return work.kind == .row || work.kind == .template ? "\(work.kind)/\(String(work.first, radix: 16))" : "\(work.kind)"
+    }
+
+    /// The name of the signal, or `corruption`.
+    package var cause: String {
+        let names = [
+            0: "corruption", SIGSEGV: "SIGSEGV", SIGILL: "SIGILL", SIGABRT: "SIGABRT", SIGBUS: "SIGBUS", SIGTRAP: "SIGTRAP",
+            SIGFPE: "SIGFPE",
+        ]
+        return names[entry.signal] ?? "signal \(entry.signal)"
+    }
+
+    package var since: String { utcText(unixMilliseconds: entry.time) }
+
+    /// What the agent was doing.
+    var activity: String {
+        let work = entry.work
+        return switch work.kind {
+        case .version: "merging version \(work.third) of \(ActorID(high: work.first, low: work.second))"
+        case .row: "writing a held or repaired row of table \(work.table ?? "")"
+        case .merges: "merging changes of other nodes"
+        case .snapshot: "installing a snapshot"
+        case .template: "rendering the template \(template ?? id)"
+        }
+    }
+
+    /// What is wrong, and what to do.
+    package var problem: String {
+        let retry = "run `patina quarantine retry \(id)`"
+        let (effect, fix) =
+            switch entry.work.kind {
+            case .version: ("this node lacks its changes", "overwrite or delete its rows on another node")
+            case .row: ("the row stays as it is", "overwrite or delete the row")
+            case .merges:
+                (
+                    "this node merges nothing, because no single version explains the crashes or more than \(QuarantineList.limit) do",
+                    "fix the cause"
+                )
+            case .snapshot: ("this node catches up by versions", "fix the cause")
+            case .template: ("its file stays as it is", "change the template, or fix its rows")
+            }
+        let crash = entry.signal == 0 ? "ended the agent with a database corruption error" : "crashed the agent with \(cause)"
+        let advice = entry.signal == 0 ? "stop the agent, repair what `patina db check` finds" : "upgrade Patina, or \(fix)"
+        return "quarantined: \(activity) \(crash), so \(effect): \(advice) and \(retry)"
+    }
+}

@@ -1,0 +1,96 @@
+import CSQLite
+import PatinaProtocol
+
+/// The store's part of the defence against rows that crash the process (`docs/quarantine.md`).
+extension Store {
+    /// From now on the store describes each merge in `note`, four words that outlive it.
+    ///
+    /// - Parameter recordFatalError: called when the noted work has made the store fail for good.
+    package func guardMerges(note: UnsafeMutablePointer<UInt64>, recordFatalError: @escaping () -> Void) {
+        crashGuard.note = note
+        crashGuard.recordFatalError = recordFatalError
+    }
+
+    /// Returns true when work has left the quarantine. `upkeep` then retries what is stored here; sync has to fetch the rest again.
+    @discardableResult
+    package func adopt(_ policy: MergePolicy) -> Bool {
+        let hasReleased = !crashGuard.policy.quarantined.isSubset(of: policy.quarantined)
+        crashGuard.policy = policy
+        if hasReleased { upkeepState.schemaChanged() }
+        return hasReleased
+    }
+
+    /// The refusal of a quarantined version. Its mark makes the node count a gap and stop asking for the version.
+    func quarantineRefusal(of id: ChunkID) -> RefusedChunk {
+        let count = crashGuard.policy.quarantined.count
+        return RefusedChunk(id: id, reason: "the version is in quarantine, where \(count)" + RefusedChunk.unfittingMark)
+    }
+
+    /// Performs `StoreOperation.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
+    /// versions that overwrote them, so they come last.
+    func applyIsolated(_ chunks: [Chunk], _ empties: [EmptyVersions]) -> StoreResult {
+        crashGuard.isSplitting = true
+        defer { crashGuard.isSplitting = false }
+        var (pauses, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
+        for pieces in Self.versions(in: chunks) {
+            if PauseSwitches.isThrown(by: pieces[0].body) {
+                pauses.append(pieces)
+            } else if pieces.contains(where: { $0.ties == .reduced }) {
+                reduced.append(pieces)
+            } else {
+                whole.append(pieces)
+            }
+        }
+        // A pause has to hold for the rest of its batch.
+        let first = pauses + whole
+        var hasRefused = false
+        for (place, pieces) in (first + reduced).enumerated() {
+            if place >= first.count, hasRefused || !crashGuard.policy.splitsGroups { break }
+            let result = perform(.apply(chunks: pieces, empties: []))
+            guard case .applied(let changes, let refused) = result else { return result }
+            crashGuard.unreported += changes
+            hasRefused = hasRefused || !refused.isEmpty
+        }
+        // This skips what is merged by now, and refuses again what was refused.
+        let result = perform(.apply(chunks: chunks, empties: empties))
+        guard case .applied(let changes, let refused) = result else { return result }
+        defer { crashGuard.unreported = [] }
+        return .applied(changes: crashGuard.unreported + changes, refused: refused)
+    }
+
+    /// The chunks of each version, in the order of their first chunks.
+    private static func versions(in chunks: [Chunk]) -> [[Chunk]] {
+        var versions: [[Chunk]] = []
+        var places: [ActorVersion: Int] = [:]
+        for chunk in chunks {
+            let name = ActorVersion(chunk.id.actor, chunk.id.version)
+            if let place = places[name] {
+                versions[place].append(chunk)
+            } else {
+                places[name] = versions.count
+                versions.append([chunk])
+            }
+        }
+        return versions
+    }
+
+    /// As `mergeWaiting`, with a transaction for each version. After a failure the remaining versions keep waiting.
+    func mergeWaitingIsolated(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+        var changes: [LedgerChange] = []
+        for place in places {
+            do throws(StoreError) { changes += try mergeWaiting([place]) } catch {
+                // The node has to learn what was committed.
+                if changes.isEmpty { throw error } else { break }
+            }
+        }
+        return changes
+    }
+
+    /// Held rows and values that are retried in one transaction.
+    var heldRetryRows: Int { crashGuard.policy.isIsolating ? 1 : Self.maintenanceRows }
+}
+
+extension SQLiteLibrary {
+    /// Differs between any two releases of SQLite.
+    package static var sourceID: String { String(cString: sqlite3_sourceid()) }
+}

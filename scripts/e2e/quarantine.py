@@ -74,7 +74,8 @@ def test_row(workspace: Workspace) -> None:
     check_equal(victim.supervise(lambda: victim.ids() == [20]), [-signal.SIGSEGV] * 2, "exit codes")
 
     [entry] = victim.quarantined()
-    check_equal((uuid.UUID(entry["actor"]).hex, entry["version"], entry["cause"]), (answer["actor_id"], answer["version"], "SIGSEGV"), "the entry")
+    found = (uuid.UUID(entry["actor"]).hex, entry["version"], entry["cause"])
+    check_equal(found, (answer["actor_id"], answer["version"], "SIGSEGV"), "the entry")
     check(f"patina quarantine retry {entry['id']}" in entry["problem"], entry["problem"])
     for text in (victim.status()["problems"], victim.log_text(), victim.cli("quarantine", "list").stdout):
         check(entry["problem"] in text, f"the reason is missing from {text}")

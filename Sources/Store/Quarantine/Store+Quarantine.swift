@@ -61,13 +61,13 @@ extension Store {
     /// The chunks of each version, in the order of their first chunks.
     private static func versions(in chunks: [Chunk]) -> [[Chunk]] {
         var versions: [[Chunk]] = []
-        var places: [ActorVersion: Int] = [:]
+        var offsets: [ActorVersion: Int] = [:]
         for chunk in chunks {
             let name = ActorVersion(chunk.id.actor, chunk.id.version)
-            if let place = places[name] {
+            if let place = offsets[name] {
                 versions[place].append(chunk)
             } else {
-                places[name] = versions.count
+                offsets[name] = versions.count
                 versions.append([chunk])
             }
         }

@@ -38,7 +38,9 @@ public final class TemplateWorker: Sendable {
         self.report = report
     }
 
-    public func start() { startThread(named: "template") { self.run() } }
+    public func start() { start(guardedBy: RenderingGuard()) }
+
+    package func start(guardedBy gate: RenderingGuard) { startThread(named: "template") { self.run(gate) } }
 
     /// Renders at once, and writes the text also over what somebody edited.
     public func lookAgain() { bell.ask() }
@@ -55,7 +57,7 @@ public final class TemplateWorker: Sendable {
         }
     }
 
-    private func run() {
+    private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule, pool: pool)
         let database = WatchingDatabase(client, bell)
         var output = TemplateOutput(rule)
@@ -64,6 +66,10 @@ public final class TemplateWorker: Sendable {
         var said: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
         while !bell.isOver {
+            guard gate.begin() else {
+                _ = bell.wait(until: .now + Self.looking)
+                continue
+            }
             var retry: Instant?
             var complaints: [TemplateEvent] = []
             func say(_ event: TemplateEvent) {
@@ -78,12 +84,14 @@ public final class TemplateWorker: Sendable {
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { say(.warned(warning)) }
                 if !database.unfollowed.isEmpty { say(.warned(database.unfollowed.joined(separator: "\n"))) }
+                gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound
                 failure.withLock { $0 = nil }
             } catch {
                 failure.withLock { $0 = error }
                 say(.failed(error.description))
+                gate.end()
                 retry = .now + pause
                 pause = min(pause * 2, Self.pauses.upperBound)
             }

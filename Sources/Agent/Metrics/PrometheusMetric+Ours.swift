@@ -19,6 +19,9 @@ extension PrometheusMetric {
             value: { $0.condition?.behind.inSeconds }),
         PrometheusMetric("patina_missing_versions", .gauge, "versions that are known of and not here", count: { $0.missingVersions }),
         PrometheusMetric(
+            "patina_quarantined", .gauge, "versions, rows and templates that are [skipped](quarantine.md) because they crashed the agent",
+            count: { UInt64($0.status.quarantined) }),
+        PrometheusMetric(
             "patina_write_lag_seconds", .summary, by: ["region", "quantile"],
             "how long the writes of a region took to get here. The quantiles 0.5 and 0.99 cover the last two minutes, and are missing "
                 + "without writes; `_sum` and `_count` cover the time since the start. `none` is for hosts that name no region",

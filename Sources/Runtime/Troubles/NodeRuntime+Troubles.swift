@@ -76,6 +76,7 @@ extension NodeDriver {
             Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
         }
         look.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
+        look.symptoms += configuration.quarantine?.symptoms ?? []
         look.symptoms += watch.symptoms(sight)
         look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }

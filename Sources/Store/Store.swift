@@ -57,6 +57,7 @@ public final class Store {
     @exclusivity(unchecked) package var chaos = Chaos()
     /// Where the passes of `maintain` stand.
     var maintenance = MaintenanceCursor()
+    var catchUp = CatchUpRecord()
     /// What was wrong with the write-ahead log when it was opened, and mended: what had been written last is lost, as after a power loss.
     public let damagedLog: String?
     /// What lies beside the database and may hold what it lacks.
@@ -209,6 +210,7 @@ public final class Store {
         guard !isClosed else { return }
         // SQLite moves the log when it closes the database.
         if files.isWatching { lookAfterFile() }
+        if failure == nil { try? closeCatchUpRecord() }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
         copies = StoreCopies()
@@ -381,6 +383,7 @@ public final class Store {
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
         dropTakenCopy()
+        beginCatchingUp()
         unwritten.postponed = PostponedRanges()
         unwritten.notes.forget()
         try files.acceptAll(connection)

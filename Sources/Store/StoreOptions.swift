@@ -49,6 +49,9 @@ public struct StoreOptions: Sendable {
     public var tombstoneRules: [TombstoneRule] = []
     /// Tombstones that one pass removes of each table that has a rule; nil: all that are old enough.
     public var tombstonesPerPass: Int?
+    /// The engine calls `Store.noteProgress`, and tombstones stay until it reports that the node has caught up. Otherwise the store can
+    /// only judge that by its gaps.
+    package var awaitsCatchUp = false
     /// Tables whose rows get the key that SQLite makes up when they are inserted without one: the greatest and 1. For tables that one node
     /// alone inserts into; elsewhere two nodes would pick the same key for different rows. Names compare without regard to case.
     public var localKeys: [String] = []

@@ -146,9 +146,10 @@ public final class StoreReader {
             guard !isClosed else { throw .closed }
             connection.boundValues(false)
             defer { connection.boundValues(true) }
-            return try VersionReader(
-                clocks: try clocks.current(), limits: options.limits, refreshesClocks: true, postponed: notes.postponed
-            ).read(request)
+            let current = try clocks.current()
+            if request.audit != nil { options.giveRetentions(to: current.catalog) }
+            return try VersionReader(clocks: current, limits: options.limits, refreshesClocks: true, postponed: notes.postponed).read(
+                request)
         } catch {
             return .failed(reason: error.description)
         }

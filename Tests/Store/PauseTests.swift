@@ -167,7 +167,7 @@ struct PauseTests {
         try spy(on: reader)
         reader.take(try origin.run("INSERT INTO t VALUES (1, 'poison'), (2, 'good')").chunks)
         let mend = try origin.run("UPDATE t SET v = 'mended' WHERE id = 1")
-        #expect(refusals(reader, mend.chunks).map(\.isUnfitting) == [true])
+        #expect(refusals(reader, mend.chunks).map(\.cause) == [.noRoomToWait])
         #expect(try spread(reader).isOverflown && settle(reader, harness) == [])
         reader.take(try #require(try origin.resume("t")).chunks)
         #expect(try settle(reader, harness) == [.schemaChanged])
@@ -215,7 +215,7 @@ struct PauseTests {
         keeper.take(before)
         let written = try origin.run("INSERT INTO t VALUES (2, 'poison')").chunks
         let served = try [origin, keeper].flatMap { try $0.serve([.versions(origin.actor, 1...1)]).chunks }
-        #expect(refusals(late, written + served).map(\.isUnfitting) == [false, false, false])
+        #expect(refusals(late, written + served).map(\.cause) == [.other, .other, .other])
         late.take(try origin.run("INSERT INTO u VALUES (1, 'free')").chunks)
         late.take(pause)
         late.take(written + served)

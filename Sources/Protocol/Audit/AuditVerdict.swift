@@ -2,7 +2,7 @@
 package enum AuditDoubt: UInt8, Hashable, Sendable {
     /// The table, or a column, was dropped there and made again: what it held is gone there alone.
     case dropped = 1
-    /// Deletions were forgotten there since the row was written; it may have been among them.
+    /// Deletions were forgotten since the row was written, there or before that node caught up; the row may have been among them.
     case forgotten = 2
 }
 
@@ -27,9 +27,11 @@ extension Audit.Suspect {
     /// somebody knows its deletion, or where nobody wrote it and few have it; a cell gives way to another one, never to none or to one that
     /// it has overwritten. Of whole rows the one counts that most have, and in a tie that of whoever wrote what differs.
     func verdict(own: ActorID) -> Verdict {
-        let all = [(voter: own, row: row)] + votes
+        // Where one member may have forgotten a deletion, another that knows nothing of the row may have joined after that.
+        let isForgotten = row.isThere && doubts.contains { $0.reason == .forgotten }
+        let all = [(voter: own, row: row)] + votes.filter { !isForgotten || $0.row.causalLength > 0 }
         guard all.contains(where: { $0.row.digest != row.digest }) else {
-            if row.isThere, doubts.contains(where: { $0.reason == .forgotten }) { return .open(.forgotten) }
+            if isForgotten { return .open(.forgotten) }
             return doubts.isEmpty ? .same : .ours
         }
         let written = all.filter { $0.row.isWritten }

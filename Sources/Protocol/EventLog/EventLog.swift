@@ -5,7 +5,7 @@
 public enum EventLog {
     /// Raised whenever the layout changes, which it does with every field of `NodeConfiguration` that comes or goes, and when the same
     /// events are meant to have other effects. A reader of another format refuses the log.
-    public static let format: UInt8 = 16
+    public static let format: UInt8 = 17
     /// The first bytes of a log; the format follows.
     public static let magic: [UInt8] = Array("PatinaEv".utf8)
     /// Bytes of one record at most. A node whose event and effects take more can be recorded up to that event.

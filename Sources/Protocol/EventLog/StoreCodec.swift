@@ -45,6 +45,7 @@ extension ByteWriter {
             writeList(refused) {
                 $0.write($1.id)
                 $0.writeString($1.reason)
+                $0.write($1.cause.rawValue)
             }
         case .read(let chunks, let empties, let remaining):
             write(ResultTag.read.rawValue)
@@ -99,7 +100,8 @@ extension ByteReader {
         case .applied:
             let changes = try readLedgerChanges()
             let refused = try readList(of: "refused chunks", least: 21) { (reader: inout ByteReader) throws(MalformedInput) in
-                RefusedChunk(id: try reader.readChunkID(), reason: try reader.readString())
+                RefusedChunk(
+                    id: try reader.readChunkID(), reason: try reader.readString(), cause: try reader.readCase("cause of a refusal"))
             }
             return .applied(changes: changes, refused: refused)
         case .read: return .read(chunks: try readChunks(), empties: try readEmpties(), remaining: try readWants(limit: .max))

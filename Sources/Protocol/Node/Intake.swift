@@ -18,6 +18,7 @@ struct Intake: Sendable {
         var bytes: Int
         /// What came for one transaction is not counted among the waiting: it was counted where it was kept.
         var isTogether = false
+        var empties: [EmptyVersions] = []
     }
 
     /// Chunks for one transaction.
@@ -98,7 +99,7 @@ struct Intake: Sendable {
         if let group = groups.first {
             if group.position == given, let group = groups.popFirst() {
                 given += UInt64(group.chunks.count)
-                inHand.append(Batch(token: token, chunks: group.chunks.map(\.id), bytes: 0, isTogether: true))
+                inHand.append(Batch(token: token, chunks: group.chunks.map(\.id), bytes: 0, isTogether: true, empties: group.empties))
                 return .apply(chunks: group.chunks, empties: group.empties)
             }
             limit = min(limit, Int(group.position - given))

@@ -13,6 +13,7 @@ extension Node {
         switch notice {
         case .memberUp(let record):
             sync.memberUp(record.actor, among: membership.members.count, now: now, into: &syncOutputs)
+            if ledger.mayHaveGaps { sync.backlog.expect(record.actor, now: now) }
             sync.absent.memberSpoke(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
             // Without the first one a crash would leave nobody to go back to.

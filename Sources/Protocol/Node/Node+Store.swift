@@ -25,10 +25,11 @@ extension Node {
                 effects.append(.notify(.versionApplied(id.actor, version: id.version)))
                 for later in index..<batch.chunks.count where batch.chunks[later].isSameVersion(as: id) { isComplete[later] = true }
             }
-            for chunk in refused {
-                sync.refuse(chunk, now: now, ledger: ledger)
-                effects.append(.notify(.chunkRefused(chunk.id, reason: chunk.reason)))
-            }
+            guard !refused.isEmpty else { return }
+            sync.storeRefused(refused, of: batch, now: now, ledger: ledger)
+            let hasOnePeer = self.hasOnePeer
+            sync.refusals.hasOnePeer = hasOnePeer
+            for chunk in refused { effects.append(.notify(.chunkRefused(chunk.id, reason: chunk.reason))) }
         case (.apply, .failed(let reason)):
             sync.absent.storeFailed(answered(token).chunks)
             effects.append(.notify(.storeFailed(reason: reason)))

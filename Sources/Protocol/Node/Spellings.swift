@@ -87,18 +87,3 @@ extension LedgerChange {
     /// The store has another schema, and may take what it refused: a change of nothing.
     package static let schemaChanged = LedgerChange.completed(ActorID(high: 0, low: 0), versions: 0...0)
 }
-
-extension RefusedChunk {
-    /// How the reason ends when the chunk needs a table or column that is not here, and no more such chunks are kept. It is told by that,
-    /// because event logs have no other place for it.
-    package static let unfittingMark = " versions wait already"
-
-    /// How the reason ends when the peer had dropped what the chunk should have brought. Another one may have it; where nobody has, the
-    /// store takes the chunk as it is after half a minute.
-    package static let incompleteMark = ", of which cells are wanted here"
-
-    package var isIncomplete: Bool { reason.hasSuffix(Self.incompleteMark) }
-
-    /// Offering it again is of no use before the schema changes.
-    package var isUnfitting: Bool { reason.hasSuffix(Self.unfittingMark) }
-}

@@ -78,11 +78,36 @@ public enum StoreResult: Hashable, Sendable {
     case failed(reason: String)
 }
 
+/// A chunk that the store did not take.
 public struct RefusedChunk: Hashable, Sendable {
+    /// What the node needs to know about a refusal. The raw values are written to event logs.
+    package enum Cause: UInt8, Hashable, Sendable {
+        /// The chunk is requested again after growing pauses.
+        case other = 0
+        /// The chunk has to wait for a schema or a paused table, and no more chunks are kept. It is requested again when that changes.
+        case noRoomToWait = 1
+        /// The peer had dropped what the chunk should have brought. Another peer may have it; otherwise the store takes the chunk as it
+        /// is after half a minute.
+        case incomplete = 2
+        /// The chunk changes a row whose deletion may have been forgotten. It is requested again after growing pauses.
+        case forgottenDeletion = 3
+        /// Merging the version crashed the process. It is requested again after `LedgerChange.schemaChanged`.
+        case quarantined = 4
+    }
+
     public var id: ChunkID
+    /// For people; nothing depends on its wording.
     public var reason: String
-    public init(id: ChunkID, reason: String) {
+    package var cause: Cause
+
+    public init(id: ChunkID, reason: String) { self.init(id: id, reason: reason, cause: .other) }
+
+    package init(id: ChunkID, reason: String, cause: Cause) {
         self.id = id
         self.reason = reason
+        self.cause = cause
     }
+
+    /// False for an incomplete chunk, which has no cells that could have overwritten others.
+    var mayHaveOverwritten: Bool { cause != .incomplete }
 }

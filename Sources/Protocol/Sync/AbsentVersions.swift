@@ -42,7 +42,7 @@ public struct AbsentVersions: Sendable {
         if !missing.isEmpty {
             if actor == own { missing = missing.intersection(lost) } else if let shared = shared[actor] { missing.remove(shared) }
         }
-        for range in unstored[actor]?.ranges ?? [] { missing.insert(entry.incomplete(in: range)) }
+        if let unstored = unstored[actor] { missing.insert(entry.lacking(unstored)) }
         if !stuck.isEmpty {
             for (version, partial) in entry.partials
             where stuck[ActorVersion(actor, version)] == partial.received.count { missing.insert(version) }
@@ -121,8 +121,17 @@ public struct AbsentVersions: Sendable {
         for chunk in chunks { note(unstored: IntervalSet(chunk.version...chunk.version), of: chunk.actor) }
     }
 
-    /// The store has no table or column for a version, and keeps no more of those.
-    mutating func storeRefused(_ version: UInt64, of actor: ActorID) { note(unstored: IntervalSet(version...version), of: actor) }
+    /// The store refused these versions, or they were withheld from it. They are missing even if other members lack them too.
+    mutating func storeRefused(_ versions: IntervalSet, of actor: ActorID) { note(unstored: versions, of: actor) }
+
+    /// No member holds these refused versions any more.
+    mutating func forgetRefusal(_ versions: IntervalSet, of actor: ActorID) {
+        guard let rest = unstored[actor]?.subtracting(versions), rest != unstored[actor] else { return }
+        unstored[actor] = rest.isEmpty ? nil : rest
+        // The next equal digest shows that a peer lacks them too.
+        agreed = nil
+        revision += 1
+    }
 
     mutating func storeSucceeded() { isStoreFailing = false }
 

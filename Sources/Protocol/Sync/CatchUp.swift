@@ -24,6 +24,8 @@ struct CatchUp: Sendable {
     private var bytes = 0
     /// Every version of which something is here.
     private(set) var versions: [ActorID: IntervalSet] = [:]
+    /// The states of the servers whose finished sessions brought it.
+    private(set) var offers: [PeerState] = []
     /// When the first of it came.
     private(set) var since = Instant.zero
     /// It was more than is kept back. Until the sessions at hand are over, what comes is merged as it comes.
@@ -63,14 +65,16 @@ struct CatchUp: Sendable {
     mutating func reset() { isOverflown = false }
 
     /// A session has brought all that its server had.
-    mutating func settle(_ session: SessionID) {
+    mutating func settle(_ session: SessionID, offer: PeerState) {
+        guard holdsAnything(from: session) else { return }
+        offers.append(offer)
         for index in parts.indices where parts[index].session == session { parts[index].session = nil }
         for index in empties.indices where empties[index].session == session { empties[index].session = nil }
     }
 
     /// A session ended before its time: what its server left out cannot be accounted for.
     mutating func forsake(_ session: SessionID) {
-        guard parts.contains(where: { $0.session == session }) || empties.contains(where: { $0.session == session }) else { return }
+        guard holdsAnything(from: session) else { return }
         let kept = parts.filter { $0.session != session || $0.chunk.ties != .reduced }
         let rest = empties.filter { $0.session != session }
         (parts, empties, names, bytes, versions) = ([], [], [], 0, [:])
@@ -82,10 +86,14 @@ struct CatchUp: Sendable {
         }
     }
 
+    func holdsAnything(from session: SessionID) -> Bool {
+        parts.contains { $0.session == session } || empties.contains { $0.session == session }
+    }
+
     /// Takes everything out.
-    mutating func take() -> (chunks: [Chunk], empties: [EmptyVersions]) {
-        defer { (parts, empties, names, bytes, versions) = ([], [], [], 0, [:]) }
-        return (parts.map(\.chunk), empties.map(\.versions))
+    mutating func take() -> VersionGroup {
+        defer { (parts, empties, names, bytes, versions, offers) = ([], [], [], 0, [:], []) }
+        return VersionGroup(chunks: parts.map(\.chunk), empties: empties.map(\.versions))
     }
 
     func checkInvariants() {

@@ -28,6 +28,9 @@ struct ClientSession: Sendable {
     let isAskedAgain: Bool
     var decoder: FrameDecoder
     var state: State = .greeting
+    /// What the server has told of its versions, including its news.
+    var offer = PeerState()
+    var approach = RefusalBook.Approach.fetch
     /// No request before this.
     var notBefore = Instant.zero
     var hasAsked = false

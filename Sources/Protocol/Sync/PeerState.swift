@@ -19,6 +19,21 @@ struct PartialState: Hashable, Sendable {
 /// The part of a peer's ledger that differs from ours, ascending by actor.
 struct PeerState: Hashable, Sendable {
     var actors: [ActorState] = []
+
+    /// The versions of an actor that the peer has merged, as far as this state tells.
+    func complete(of actor: ActorID) -> IntervalSet {
+        let index = actors.partitioningIndex { $0.actor >= actor }
+        guard index < actors.count, actors[index].actor == actor, actors[index].head > 0 else { return IntervalSet() }
+        var versions = actors[index].gaps.gaps(in: 1...actors[index].head)
+        for partial in actors[index].partials { versions.remove(partial.version...partial.version) }
+        return versions
+    }
+
+    /// Takes a newer state of one actor.
+    mutating func update(_ state: ActorState) {
+        let index = actors.partitioningIndex { $0.actor >= state.actor }
+        if index < actors.count, actors[index].actor == state.actor { actors[index] = state } else { actors.insert(state, at: index) }
+    }
 }
 
 /// What a peer can give us of one actor.

@@ -20,7 +20,7 @@ struct RefusedVersions: Sendable {
 
     private var refusals: [ActorID: Refusal] = [:]
     /// Versions that do not fit the schema. What lies between two of them may be in here as well, where it is complete.
-    private var unfitting: [ActorID: IntervalSet] = [:]
+    private(set) var unfitting: [ActorID: IntervalSet] = [:]
 
     /// A version was refused, perhaps again.
     mutating func add(_ actor: ActorID, _ version: UInt64, now: Instant) {
@@ -55,6 +55,14 @@ struct RefusedVersions: Sendable {
             if versions.ranges.count > Self.rangeLimit { versions.remove(versions.ranges[0]) }
         }
         unfitting[actor] = versions
+    }
+
+    /// These versions may be requested at once.
+    mutating func forget(_ versions: IntervalSet, of actor: ActorID) {
+        refusals[actor]?.versions.remove(versions)
+        unfitting[actor]?.remove(versions)
+        if refusals[actor]?.versions.isEmpty == true { refusals[actor] = nil }
+        if unfitting[actor]?.isEmpty == true { unfitting[actor] = nil }
     }
 
     /// The schema is another one: everything may fit now.

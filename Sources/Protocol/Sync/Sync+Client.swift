@@ -11,7 +11,7 @@ extension Sync {
         case (.finishing, _):
             return
         case (.greeting, .equal), (.comparing, .equal):
-            isLevel(with: own[index].server.actor)
+            hasNothingNew(own[index].server.actor, now: now)
             book.forget(own[index].server.actor)
             conclude(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .refusal(let refusal)), (.learning, .refusal(let refusal)), (.requesting, .refusal(let refusal)),
@@ -45,7 +45,8 @@ extension Sync {
                 throw MalformedInput("chunk \(chunk.id), which was not asked for")
             }
             if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && PauseSwitches.thrown(by: chunk.body) == .pause {
-                outputs.append(.arrived(chunk))
+                // The chunk is merged alone, so the store must not hold it against the others of its batch.
+                outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
             } else {
                 catchUp.hold(chunk, from: own[index].id, now: now)
             }
@@ -63,10 +64,13 @@ extension Sync {
             needs.putBack(left)
             own[index].landed = asked.leavingOut(left)
             own[index].state = .holding(needs)
-            for actor in news?.state.actors ?? [] { own[index].news[actor.actor] = actor }
+            for actor in news?.state.actors ?? [] {
+                own[index].news[actor.actor] = actor
+                own[index].offer.update(actor)
+            }
             if catchUp.isFull {
                 // More than can be kept back: what is here is merged, and so is what comes.
-                release(into: &outputs)
+                release(now: now, context: context, into: &outputs)
                 catchUp.overflow()
             }
         case (.copying, .copy(let frame)): try takerReceived(frame, at: index, now: now, into: &outputs)
@@ -96,6 +100,9 @@ extension Sync {
         absent.compared(with: state, needs: missing, context.ledger)
         if missing.count > 1, chaos.point(.needsForgotten) { missing.removeSubrange(1...) }
         let needs = SyncNeeds(missing, blockVersions: configuration.rangeVersions)
+        own[index].offer = state
+        backlog.add(state, of: own[index].server.actor, versions: needs.versions)
+        if !refusals.isEmpty { planAroundRefusals(at: index, now: now, context: context) }
         if needs.isEmpty {
             // Whatever it knows, we know: no need to look again until it knows more.
             book.cover(part.fingerprint)
@@ -117,13 +124,11 @@ extension Sync {
     /// each of them.
     private static let cheapState = 8 * 1_024
 
-    /// The store did not take a chunk.
-    mutating func refuse(_ chunk: RefusedChunk, now: Instant, ledger: VersionLedger) {
-        let (actor, version) = (chunk.id.actor, chunk.id.version)
-        if chunk.isIncomplete { return lacking.lacked(version, of: actor, now: now) }
-        guard chunk.isUnfitting else { return refused.add(actor, version, now: now) }
-        refused.add(unfitting: version, of: actor, beside: ledger[actor])
-        absent.storeRefused(version, of: actor)
+    /// A peer's digest shows that it has no version which is missing here.
+    mutating func hasNothingNew(_ peer: ActorID, now: Instant) {
+        isLevel(with: peer)
+        backlog.remove(peer)
+        if !refusals.isEmpty { refusals.compared(with: PeerState(), of: peer, now: now) }
     }
 
     /// Something has come that the store has not been given, or not noted as given.
@@ -153,13 +158,13 @@ extension Sync {
         }
         landing.removeAll { $0.taken <= intake.answeredFor }
         guard intake.count <= configuration.resumeBelowChunks else { return }
-        let (refused, lacking) = (refused.resting(at: now), lacking.resting(at: now))
         for index in own.indices {
             guard case .holding(var needs) = own[index].state, own[index].notBefore <= now else { continue }
             if copies, turnToCopy(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
             let isOverdue = now - own[index].openedAt >= configuration.sessionLimit
             let limit = chaos.point(.requestSmall) ? 1 : limits.syncRequestRanges
-            let refused = own[index].isAskedAgain ? [refused, lacking] : [refused]
+            var refused = avoided(by: own[index], now: now)
+            if own[index].isAskedAgain { refused.append(lacking.resting(at: now)) }
             let wants = isOverdue ? [] : needs.take(limit: limit, ledger: context.ledger, reserved: reserved(refused))
             guard !wants.isEmpty else {
                 // That it had something, which is not wanted now, makes the pause to the next session longer too.
@@ -169,7 +174,7 @@ extension Sync {
                 if isOverdue {
                     finish(at: index, restFor: .zero, now: now, into: &outputs)
                 } else {
-                    catchUp.settle(own[index].id)
+                    catchUp.settle(own[index].id, offer: own[index].offer)
                     conclude(at: index, now: now, context: context, into: &outputs)
                 }
                 continue
@@ -182,7 +187,7 @@ extension Sync {
             SyncFrame.request(ReadRequest(wants: wants, byteLimit: requestBytes)).write(to: &writer)
             write(writer, to: own[index].id, into: &outputs)
         }
-        releaseIfWhole(now: now, into: &outputs)
+        releaseIfWhole(now: now, context: context, into: &outputs)
     }
 
     /// What must not be asked: it is on its way from some server, or waits for the store, or for others, or was refused.
@@ -209,7 +214,7 @@ extension Sync {
         own[index].news = SortedDictionary()
         own[index].newsRounds += 1
         var needs = SyncNeeds(ledger.needs(comparedTo: state), blockVersions: configuration.rangeVersions)
-        let reserved = reserved([refused.resting(at: now), lacking.resting(at: now)])
+        let reserved = reserved(avoided(by: own[index], now: now) + [lacking.resting(at: now)])
         let wants = needs.take(limit: limits.syncRequestRanges, ledger: ledger, reserved: reserved)
         guard !wants.isEmpty else { return false }
         needs.putBack(wants)
@@ -223,18 +228,22 @@ extension Sync {
     private static let newsRounds = 8
 
     /// Lets go of what is kept back once nothing more is on its way.
-    private mutating func releaseIfWhole(now: Instant, into outputs: inout [Output]) {
+    private mutating func releaseIfWhole(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         if !own.contains(where: \.isFetching) { catchUp.reset() }
         guard !catchUp.isEmpty else { return }
         let held = now - catchUp.since
         let isExpected = own.contains(where: \.isFetching) || !landing.isEmpty
         // Whoever has just come waits for the first session, too.
         if isExpected ? held < configuration.sessionLimit : isNewcomer && held < configuration.retryAfter { return }
-        release(into: &outputs)
+        release(now: now, context: context, into: &outputs)
     }
 
-    private mutating func release(into outputs: inout [Output]) {
+    private mutating func release(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for (actor, versions) in catchUp.versions { released[actor, default: IntervalSet()].insert(versions) }
+        guard refusals.isEmpty else {
+            let offers = catchUp.offers + own.filter { catchUp.holdsAnything(from: $0.id) }.map(\.offer)
+            return releaseAroundRefusals(catchUp.take(), offers: offers, now: now, context: context, into: &outputs)
+        }
         let whole = catchUp.take()
         outputs.append(.arrivedTogether(whole.chunks, whole.empties))
     }

@@ -90,6 +90,8 @@ public struct Sync {
     var landing: [Landing] = []
     var catchUp: CatchUp
     var refused = RefusedVersions()
+    var refusals = RefusalBook()
+    var backlog = Backlog()
     var lacking = LackingPeers()
     var audit: Audit
     /// Counts what the audit asks our store.
@@ -145,6 +147,7 @@ public struct Sync {
             storeFailed(now: now, into: &outputs)
         case .schemaChanged:
             refused.schemaChanged()
+            refusals.schemaChanged()
             round.pause = configuration.minimumInterval
             plan(at: max(now, earliestRound), into: &outputs)
         case .intakeChanged:
@@ -232,7 +235,7 @@ public struct Sync {
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
         if round.newcomer == peer { round.newcomer = nil }
-        if book.covers(digest) { isLevel(with: peer) }
+        if book.covers(digest) { hasNothingNew(peer, now: now) }
         guard let difference = book.heard(digest, from: peer, now: now) else { return }
         let due = max(difference.since + configuration.settleTime, earliestRound, now)
         // The jitter is only drawn when it counts: a round that is due anyway stays where it is.
@@ -252,6 +255,8 @@ public struct Sync {
         book.prune(members: context.members)
         restUntil.removeAll { $0.until <= now }
         levelPeers.age(to: now, sessions: own)
+        backlog.prune(context.ledger, now: now)
+        if !refusals.isEmpty { expireRefusals(now: now, context: context) }
         if copies {
             tendTaking(now: now, ledger: context.ledger, into: &outputs)
             tendGiving(now: now, into: &outputs)

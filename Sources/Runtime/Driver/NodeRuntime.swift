@@ -101,6 +101,7 @@ public final class NodeRuntime: AgentBackend {
         var storeOptions = configuration.store
         storeOptions.limits = configuration.limits
         storeOptions.leavesCheckpoints = true
+        storeOptions.awaitsCatchUp = true
         storeOptions.feed = subscriptions.feed
         let opened: WriterThread.Opened
         do {

@@ -34,6 +34,7 @@ extension NodeDriver {
         let now = Instant.now
         ownCondition.arrears.look(at: lack, now: now)
         (ownCondition.missingVersions, ownCondition.lookedAt) = (lack.versions, now)
+        reportProgressToStore()
         if looks > 0 { report() }
         if !ownCondition.isFinding {
             ownCondition.isFinding = true

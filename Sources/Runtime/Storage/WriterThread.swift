@@ -347,7 +347,7 @@ final class WriterThread: Sendable {
         write(completion) { store throws(StoreError) in try store.keep(versions) }
     }
 
-    private func write(
+    func write(
         _ completion: @escaping @Sendable (StoreError?) -> Void, _ body: @escaping @Sendable (Store) throws(StoreError) -> Void
     ) {
         submit(

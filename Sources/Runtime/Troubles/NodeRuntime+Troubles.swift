@@ -73,7 +73,9 @@ extension NodeDriver {
         look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
             Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))
         }
+        let isWaitingNamed = !look.symptoms.isEmpty || sight.unfitting != nil
         look.symptoms += watch.symptoms(sight)
+        look.symptoms += Symptom.refusals(running?.node.refusedWrites ?? [], among: sight.members, isWaitingNamed: isWaitingNamed, now: now)
         look.symptoms += (history?.problems(among: sight.members) ?? []).enumerated().map { number, text in
             guard number < MemberHistory.namedDownLimit else { return Symptom(.cutOff, text, about: Symptom.rest) }
             return Symptom(.cutOff, "\(text); start its agent, or look at the network between the two")

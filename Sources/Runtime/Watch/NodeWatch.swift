@@ -41,6 +41,7 @@ struct NodeWatch {
     private(set) var copies = CopyWatch()
     private var strangers = StrangerLog()
     private var hadTwin = false
+    private var longAbsence: Symptom?
 
     /// - Parameters:
     ///   - bound: the address of the node's socket.
@@ -136,6 +137,13 @@ struct NodeWatch {
         for problem in certificates.look(at: identity, address: address) { logger.warning("\(problem)") }
     }
 
+    /// Takes `Store.longAbsence`.
+    mutating func note(longAbsence absence: Duration?) {
+        let symptom = absence.map(Symptom.longAbsence)
+        if let symptom, longAbsence == nil { logger.warning("\(symptom.text)") }
+        longAbsence = symptom
+    }
+
     // MARK: What it is asked
 
     /// Whether the node has had everything that its peers knew when it started, or there was nobody to have it from.
@@ -170,6 +178,7 @@ struct NodeWatch {
             (.unapplied, "held", sight.refusal), (.differingRows, "open", sight.audit.openText),
         ]
         symptoms += others.compactMap { each in each.text.map { Symptom(each.kind, $0, about: each.subject) } }
+        if let longAbsence { symptoms.append(longAbsence) }
         return symptoms + (storeProblems + keptFiles.filter(\.isThere).map(\.description)).map { Symptom(.other, $0) }
     }
 }

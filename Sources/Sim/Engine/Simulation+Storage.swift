@@ -75,7 +75,15 @@ extension Simulation {
     func beginMaintenance(at host: Host) {
         guard host.disk != nil else { return }
         host.plan = MaintenancePlan(host.settings.machine.maintenance, now: clock.now)
+        reportProgress(at: host)
         scheduleMaintenance(at: host)
+    }
+
+    /// Tells a store with a tombstone retention whether its node has caught up.
+    private func reportProgress(at host: Host) {
+        guard host.settings.machine.tombstoneRetention != nil || mutant == .tombstonesHasty, let process = host.process else { return }
+        // The next report retries a failed write, and the store's next operation finds a broken disk.
+        try? process.store?.noteProgress(hasFullHistory: process.node.hasFullHistory, isAudited: false)
     }
 
     private func scheduleMaintenance(at host: Host) {
@@ -85,6 +93,7 @@ extension Simulation {
 
     func storeMaintains(at host: Host, life: Int) {
         guard host.life == life, let store = host.process?.store else { return }
+        reportProgress(at: host)
         if let step = host.plan.next(now: clock.now), case .task(let task) = step {
             do throws(StoreError) {
                 let hasMore = try store.maintain(task)

@@ -1,6 +1,7 @@
 import PatinaProtocol
 
-/// What this database cannot know of the rows of a table: it dropped a part of them, or forgot that some were deleted.
+/// What this database cannot know of the rows of a table: it dropped a part of them, forgot that some were deleted, or caught
+/// up after its peers had forgotten that.
 struct AuditEvidence {
     let connection: Connection
     let sites: SiteTable
@@ -8,11 +9,18 @@ struct AuditEvidence {
     /// False when nothing was ever dropped here.
     private let hasThinVersions: Bool
     private let collected: CollectedTombstones
+    /// A row that was written before this time may have been deleted and forgotten before this node caught up. Nil without a retention.
+    private let unknownBefore: Int64?
 
     init(_ table: Table, _ clocks: ClockTables) throws(StoreError) {
         (connection, sites, self.table) = (clocks.connection, clocks.sites, table)
         hasThinVersions = try ThinVersions.areThere(connection)
         collected = try CollectedTombstones(of: table, connection)
+        if let retention = table.retention, let catchUpAt = try Bookkeeping.readMeta(connection, CatchUpRecord.catchUpKey) {
+            unknownBefore = catchUpAt &- TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: 0)).reach
+        } else {
+            unknownBefore = nil
+        }
     }
 
     /// Why nothing can be said about a row which others have otherwise; nil when its difference has to have another cause.
@@ -29,9 +37,11 @@ struct AuditEvidence {
     ) throws(StoreError) -> AuditDoubt? {
         if try isDropped(own, marks) { return .dropped }
         if own.isThere { return try isOfFormerLife(marks, beside: own, times, reach) ? .forgotten : nil }
-        guard own.causalLength == 0, !marks.isEmpty, causalLength ?? 0 < collected.length else { return nil }
+        let hasForgotten = causalLength ?? 0 < collected.length
+        guard own.causalLength == 0, hasForgotten || unknownBefore != nil else { return nil }
         for mark in marks {
-            guard let written = try time(of: mark, times), written - reach > collected.newest else { return .forgotten }
+            guard let written = try time(of: mark, times), written >= unknownBefore ?? .min else { return .forgotten }
+            if hasForgotten, written - reach <= collected.newest { return .forgotten }
         }
         return nil
     }

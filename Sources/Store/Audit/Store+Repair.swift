@@ -130,7 +130,7 @@ private struct RowRepair {
         } catch {
             switch error {
             case .store(let error): throw error
-            case .refused(let reason), .unknown(let reason), .constraint(let reason): return reason
+            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _): return reason
             }
         }
         guard merger.heldRows == 0 else { return "the table does not take the row" }

@@ -113,6 +113,7 @@ extension Store {
             try run()
         }
         maintenance = MaintenanceCursor()
+        beginCatchingUp()
         // The node has to be told whatever happens now, and every merge looks again.
         if catalog.hasPauses { try? readPauses() }
         return ledger.actors.flatMap { actor in

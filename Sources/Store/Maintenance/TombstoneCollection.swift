@@ -5,7 +5,7 @@ struct TombstonePass {
     /// The table and key behind which tombstones have not been looked at, and how many of that table this pass has removed.
     var place: (table: Int64, key: [UInt8], removed: Int) = (.min, [], 0)
     /// Versions are missing, and fewer than at the last pass: they may be old, and would be refused once something is forgotten.
-    let isCatchingUp: Bool
+    let areGapsShrinking: Bool
     /// Rules that cannot be followed. Told at the end, so that the other tables have their turn.
     var faults: [String] = []
 }
@@ -19,7 +19,9 @@ extension Store {
         var budget = Self.maintenanceRows
         // In the order of their ids; a table that is gone meanwhile is simply not met.
         for table in catalog.tables.sorted(by: { $0.id < $1.id }) where table.id >= pass.place.table {
-            guard let retention = table.retention, !(retention.isByRule && pass.isCatchingUp) else { continue }
+            guard let retention = table.retention else { continue }
+            // Older versions that arrive after a deletion is forgotten would be refused for good.
+            if options.awaitsCatchUp ? isCatchingUp(retention: retention.duration) : pass.areGapsShrinking { continue }
             if table.id > pass.place.table { pass.place = (table.id, [], 0) }
             do throws(StoreError) {
                 budget -= try collect(table, retention, &pass, limit: budget)
@@ -38,10 +40,9 @@ extension Store {
     }
 
     private func beginTombstonePass() -> TombstonePass {
-        guard !options.tombstoneRules.isEmpty else { return TombstonePass(isCatchingUp: false) }
         let missing = ledger.mayHaveGaps ? ledger.actors.reduce(UInt64(0)) { $0 &+ (ledger[$1]?.gaps.count ?? 0) } : 0
         // A gap that stays must not keep all tombstones for ever.
-        var pass = TombstonePass(isCatchingUp: missing > 0 && missing < maintenance.missingVersions)
+        var pass = TombstonePass(areGapsShrinking: missing > 0 && missing < maintenance.missingVersions)
         maintenance.missingVersions = missing > 0 ? missing : .max
         for rule in options.tombstoneRules where catalog.table(named: rule.table) == nil {
             pass.faults.append("deletions of table \(rule.table) are to be forgotten, but there is no such table")

@@ -32,7 +32,7 @@ struct TableRetention {
 
 extension StoreOptions {
     /// Some table may forget deletions.
-    var forgetsDeletions: Bool { tombstoneRetention != nil || !tombstoneRules.isEmpty }
+    package var forgetsDeletions: Bool { tombstoneRetention != nil || !tombstoneRules.isEmpty }
 
     /// Tells the tables of a catalog that was just read how they forget.
     func giveRetentions(to catalog: Catalog) {

@@ -8,7 +8,9 @@ enum MergeFailure: Error {
     /// Our schema does not have a table or column of the chunk. Nothing was written.
     case unknown(String)
     /// A row must not be merged now, after others had been.
-    case constraint(String)
+    case constraint(String, RefusedChunk.Cause = .other)
+    /// The chunk is sound and cannot be kept now, for a cause that sync has to know. Nothing was written.
+    case deferred(String, RefusedChunk.Cause)
     case store(StoreError)
 }
 
@@ -35,6 +37,8 @@ struct RowMerger {
     private var record: [UInt8] = []
     /// The last row was new: so may be the next.
     private var expectsNewRows = true
+    /// A row was refused because its deletion may have been forgotten.
+    private var metForgottenDeletion = false
 
     init(catalog: Catalog, clocks: ClockTables, site: Int, version: UInt64) {
         self.catalog = catalog
@@ -49,6 +53,7 @@ struct RowMerger {
         do throws(StoreError) {
             try mergeRow(row, table, key, existence)
         } catch {
+            if metForgottenDeletion, case .statementRefused(let message, _) = error { throw .constraint(message, .forgottenDeletion) }
             throw Self.failure(error, table)
         }
     }
@@ -147,7 +152,7 @@ struct RowMerger {
     }
 
     /// What the age of tombstones has to say. False when the row must be left as it is; throws when the version must be refused.
-    private func mayMerge(
+    private mutating func mayMerge(
         _ row: RowChange, _ table: Table, _ local: inout LocalRow, _ window: TombstoneWindow
     ) throws(StoreError) -> Bool {
         switch try window.verdict(row, of: table, local: local.clock, clocks.connection) {
@@ -161,7 +166,9 @@ struct RowMerger {
             local = LocalRow(clock: RowClock(), rowid: nil)
             return true
         case .ignore: return false
-        case .refuse(let reason): throw .statementRefused(message: reason, sql: "")
+        case .refuse(let reason):
+            metForgottenDeletion = true
+            throw .statementRefused(message: reason, sql: "")
         }
     }
 

@@ -2,24 +2,11 @@ import CSQLite
 import PatinaProtocol
 
 extension Store {
-    /// Merges or buffers chunks from peers and notes empty versions, all in one transaction, or in none when everything is known.
-    func apply(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreResult {
-        var batch = ApplyBatch(store: self, usesSavepoints: false)
-        let news = chunks.filter { !ledger.contains($0.id) }
-        let emptied = empties.compactMap(clamped).filter { !isKnown($0) }
-        if news.isEmpty, emptied.isEmpty { return .applied(changes: [], refused: []) }
-        defer { if !courtesy.hasGivenWay { courtesy.end() } }
-        do throws(StoreError) {
-            return try commit(&batch, news, emptied)
-        } catch {
-            guard case .constraintFailed = batch.outcome else { throw error }
-            // Rows of one chunk break a constraint of ours. Again, with a savepoint around each version, to keep the others.
-            batch = ApplyBatch(store: self, usesSavepoints: true)
-            return try commit(&batch, news, emptied)
-        }
-    }
-
-    private func commit(_ batch: inout ApplyBatch, _ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreResult {
+    /// Merges or buffers the chunks of a group and notes its empty versions, all in one transaction.
+    ///
+    /// - Parameter excluded: chunks of the group that were refused before it got here.
+    func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) -> StoreResult {
+        let (chunks, empties) = (group.chunks, group.empties)
         var (isPostponed, isFoundByRows) = (false, false)
         let result = try write(changesMemory: true) { () throws(StoreError) in
             context.stopCapturing()
@@ -35,6 +22,7 @@ extension Store {
             }
             for empty in empties { try batch.apply(empty) }
             if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
+            if !batch.refused.isEmpty || !excluded.isEmpty { try batch.checkWhole(group, without: excluded) }
             // Nothing but knowledge: the transaction ends without a write.
             isPostponed = connection.writtenRows == before && batch.isPostponable && unwritten.postponed.count < PostponedRanges.limit
             // Or all that became complete can be told from its rows: a page less to touch.
@@ -46,10 +34,14 @@ extension Store {
             context.setCapturing(true)
             return StoreResult.applied(changes: batch.changes, refused: batch.refused)
         }
+        if options.forgetsDeletions { noteLateVersions(among: chunks) }
         if isFoundByRows { unwritten.leaveToRows(batch.completed) }
         if isPostponed { unwritten.postponed.add(batch.completed) } else { unwritten.postponed = PostponedRanges() }
         return result
     }
+
+    /// The empty versions that are news.
+    func unknown(among empties: [EmptyVersions]) -> [EmptyVersions] { empties.compactMap(clamped).filter { !isKnown($0) } }
 
     /// Cuts what a peer says to the version numbers that exist.
     private func clamped(_ empty: EmptyVersions) -> EmptyVersions? {
@@ -63,7 +55,7 @@ extension Store {
 /// One `apply` operation on its way: works within an open transaction and changes the store's ledger as it goes. When the transaction
 /// fails, the store reads its memory anew.
 struct ApplyBatch {
-    enum Outcome { case open, constraintFailed }
+    enum Outcome { case open, constraintFailed, groupNotWhole }
 
     let store: Store
     let usesSavepoints: Bool
@@ -114,7 +106,7 @@ struct ApplyBatch {
         } catch {
             switch error {
             case .store(let error): throw error
-            case .refused(let reason), .unknown(let reason), .constraint(let reason):
+            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _):
                 // Rows were written: from the start again, with savepoints and one by one.
                 outcome = .constraintFailed
                 throw .statementRefused(message: reason, sql: "")
@@ -157,12 +149,13 @@ struct ApplyBatch {
         } catch {
             switch error {
             case .refused(let reason), .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
-            case .constraint(let reason):
+            case .deferred(let reason, let cause): refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
+            case .constraint(let reason, let cause):
                 guard usesSavepoints else {
                     outcome = .constraintFailed
                     throw .statementRefused(message: reason, sql: "")
                 }
-                refused.append(RefusedChunk(id: chunk.id, reason: reason))
+                refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
             case .store(let error): throw error
             }
         }
@@ -174,6 +167,13 @@ struct ApplyBatch {
         let late = Set(refused.map(\.id))
         refused = []
         for chunk in chunks where late.contains(chunk.id) { try apply(chunk) }
+    }
+
+    /// Throws, which rolls the transaction back, when the group must not be committed without its refused chunks.
+    mutating func checkWhole(_ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) {
+        guard !group.isWhole(despite: refused + excluded) else { return }
+        outcome = .groupNotWhole
+        throw .statementRefused(message: "a refused version may have overwritten other versions of its group", sql: "")
     }
 
     mutating func apply(_ empty: EmptyVersions) throws(StoreError) {

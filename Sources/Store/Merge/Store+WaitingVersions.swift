@@ -26,7 +26,7 @@ extension Store {
         claimed = claimed.intersection(IntervalSet(id.sequences))
         guard claimed.isEmpty else { return claimed }
         let name = first.column.isEmpty ? "table \(first.table)" : "column \(first.table).\(first.column)"
-        throw .refused("the peer has dropped \(name)" + RefusedChunk.incompleteMark)
+        throw .deferred("the peer has dropped \(name), of which cells are wanted here", .incomplete)
     }
 
     /// Counts a chunk that is about to be buffered, if its version waits, or begins to. Refuses it over the bounds.
@@ -41,15 +41,14 @@ extension Store {
             // Without a reason the version has waited and can be merged now: its rest has the bounds of any version in part.
             guard fits || reason == nil else {
                 upkeepState.hasRefused = true
-                throw .statementRefused(
-                    message: "\(reason ?? ""); \(waiting.versions)" + RefusedChunk.unfittingMark, sql: "")
+                throw .statementRefused(message: "\(reason ?? ""); \(waiting.versions) versions wait already", sql: "")
             }
             try SchemaBookkeeping.setWaiting(
                 connection, site: site, version: chunk.id.version, bytes: (known ?? 0) + chunk.body.count)
             waiting.bytes += chunk.body.count
             if known == nil { waiting.versions += 1 }
         } catch {
-            if case .statementRefused(let message, _) = error { throw .refused(message) }
+            if case .statementRefused(let message, _) = error { throw .deferred(message, .noRoomToWait) }
             throw .store(error)
         }
     }

@@ -12,7 +12,7 @@ extension Store {
     func applyBesidePauses(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreResult {
         var refusals: [RefusedChunk] = []
         func merge(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
-            guard case .applied(let changes, let refused) = try apply(chunks, empties) else { return }
+            guard case .applied(let changes, let refused) = try apply(chunks, empties, without: refusals) else { return }
             pauses.untold += changes
             refusals += refused
         }
@@ -32,7 +32,7 @@ extension Store {
             }
         }
         try merge(rest, empties)
-        let crowded = Set(refusals.filter(\.isUnfitting).map(\.id))
+        let crowded = Set(refusals.filter { $0.cause == .noRoomToWait }.map(\.id))
         for chunk in rest where crowded.contains(chunk.id) {
             for table in heldTables(of: chunk) { pauses.noteRefused(chunk.id, of: table, actorLimit: options.limits.members) }
         }

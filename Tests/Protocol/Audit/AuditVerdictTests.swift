@@ -69,6 +69,10 @@ import Testing
         #expect(verdict(row(1), [row(1)], [.dropped, .dropped]) == "ours")
         #expect(verdict(row(1), [row(1)], [.forgotten]).hasPrefix("open"))
         #expect(verdict(row(1), [row(1)], []) == "same")
+        // A member that knows nothing of the row may have joined after the deletion was forgotten. A tombstone is evidence.
+        #expect(verdict(row(1), [none()], [.forgotten]).hasPrefix("open"))
+        #expect(verdict(row(1), [none(length: 2)], [.forgotten]).hasPrefix("theirs"))
+        #expect(verdict(row(1), [none()], []) == "ours")
     }
 
     @Test("audit: in a tie the author of what differs is right; where he is not asked nobody is")

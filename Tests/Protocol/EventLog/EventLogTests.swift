@@ -341,7 +341,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "f53dbc3cd6b8ee0f7a531df96205dfa2")
+        #expect("\(hasher.finish())" == "5b5c8c27115f9342652c6f5386f30d08")
     }
 }
 

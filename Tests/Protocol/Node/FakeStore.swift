@@ -14,7 +14,7 @@ struct FakeStore {
     var isFailing = false
     /// Chunks of these actors are refused, as those of an unknown table would be.
     var refused: Set<ActorID> = []
-    var refusal = "no such table"
+    var refusal = RefusedChunk.Cause.other
     /// What is said of the chunks that peers are sent.
     var ties = ChunkTies.none
     /// Version numbers up to this one are used up, or may be: what the real store has reserved.
@@ -53,15 +53,15 @@ struct FakeStore {
             largestBatch = max(largestBatch, chunks.count)
             if isFailing { return .failed(reason: "the disk is full") }
             var changes: [LedgerChange] = []
-            var refusals: [RefusedChunk] = []
-            for chunk in chunks {
-                if refused.contains(chunk.id.actor) {
-                    refusals.append(RefusedChunk(id: chunk.id, reason: refusal))
-                } else if let change = store(chunk) {
-                    changes.append(change)
-                }
+            let refusals = chunks.filter { refused.contains($0.id.actor) }.map {
+                RefusedChunk(id: $0.id, reason: "no such table", cause: refusal)
             }
-            for empty in empties {
+            var group = VersionGroup(chunks: chunks, empties: empties)
+            if !group.isWhole(despite: refusals) { group = VersionGroup(chunks: group.independentChunks, empties: []) }
+            for chunk in group.chunks where !refused.contains(chunk.id.actor) {
+                if let change = store(chunk) { changes.append(change) }
+            }
+            for empty in group.empties {
                 let change = LedgerChange.completed(empty.actor, versions: empty.versions)
                 if ledger.apply(change) { changes.append(change) }
             }

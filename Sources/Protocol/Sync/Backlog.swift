@@ -1,0 +1,54 @@
+/// What peers have offered and this node has not stored yet. Unlike the needs of a session, it outlives a broken session and includes
+/// the versions that were requested from another peer or refused.
+struct Backlog: Sendable {
+    /// With more peers than this, the smallest offer and the earliest arrival are dropped.
+    private static let peerLimit = 8
+    /// In a large cluster, a member that has come up may not be compared with for a long time.
+    private static let arrivalTimeout = Duration.seconds(30)
+
+    private var offers: [(peer: ActorID, state: PeerState, versions: UInt64)] = []
+    /// Members that have come up while this node had gaps, and have not told yet whether they can fill them.
+    private var arrivals: [(peer: ActorID, at: Instant)] = []
+
+    mutating func expect(_ peer: ActorID, now: Instant) {
+        if arrivals.count == Self.peerLimit { arrivals.removeFirst() }
+        arrivals.append((peer, now))
+    }
+
+    /// A peer has told its state, which has this many versions that are missing here.
+    mutating func add(_ state: PeerState, of peer: ActorID, versions: UInt64) {
+        remove(peer)
+        guard versions > 0 else { return }
+        offers.append((peer, state, versions))
+        guard offers.count > Self.peerLimit else { return }
+        if let smallest = offers.indices.min(by: { offers[$0].versions < offers[$1].versions }) { offers.remove(at: smallest) }
+    }
+
+    /// The peer has nothing that is missing here.
+    mutating func remove(_ peer: ActorID) {
+        if !offers.isEmpty { offers.removeAll { $0.peer == peer } }
+        if !arrivals.isEmpty { arrivals.removeAll { $0.peer == peer } }
+    }
+
+    /// Drops the offers that have been stored, and the arrivals that have timed out.
+    mutating func prune(_ ledger: VersionLedger, now: Instant) {
+        if !offers.isEmpty { offers.removeAll { ledger.needs(comparedTo: $0.state).isEmpty } }
+        if !arrivals.isEmpty { arrivals.removeAll { now - $0.at >= Self.arrivalTimeout } }
+    }
+
+    func isStored(in ledger: VersionLedger) -> Bool { arrivals.isEmpty && offers.allSatisfy { ledger.needs(comparedTo: $0.state).isEmpty } }
+}
+
+extension Node {
+    /// Whether, at this moment, no member is known or likely to have a version that is missing here. Tombstones may be removed only then.
+    ///
+    /// This is stricter than `isLevel`, and it becomes false again when the node falls behind. O(members).
+    package var hasFullHistory: Bool {
+        guard sync.backlog.isStored(in: ledger) else { return false }
+        let present = Set(membership.alive.map(\.address))
+        let hasAbsentMembers = (membership.all.map(\.record) + membership.unheard).contains { !present.contains($0.address) }
+        if membership.members.count == 1, !hasAbsentMembers, membership.bootstrap.allSatisfy(present.contains) { return true }
+        // A present writer offers whatever can fill its own gaps. The gaps of another writer may need a member that is absent.
+        return isLevel && (!hasAbsentMembers || ledger.scattered.allSatisfy { membership.members.member($0) != nil })
+    }
+}

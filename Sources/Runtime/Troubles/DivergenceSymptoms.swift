@@ -1,0 +1,47 @@
+import PatinaAccess
+import PatinaProtocol
+
+/// Troubles in which this host's rows may differ from those of other hosts until an operator acts.
+extension Symptom {
+    /// An update that overtakes the insertion of its row is refused for a second or two, which is no trouble.
+    static let refusalDelay = Duration.seconds(5)
+
+    /// One symptom for each writer whose transactions the store refuses.
+    ///
+    /// - Parameter isWaitingNamed: another trouble already says that transactions wait for a schema or a paused table.
+    static func refusals(_ writes: [RefusedWrites], among members: [Member], isWaitingNamed: Bool, now: Instant) -> [Symptom] {
+        let symptoms = writes.compactMap { each -> Symptom? in
+            let (actor, cause) = (each.example.id.actor, each.example.cause)
+            // The quarantine reports its versions itself.
+            guard now - each.since >= refusalDelay, cause != .quarantined, cause != .noRoomToWait || !isWaitingNamed else { return nil }
+            let writer = members.first { $0.record.actor == actor }?.attributes.host.map { "\($0) (\(actor))" } ?? "\(actor)"
+            let count = each.versions == 1 ? "1 transaction" : "\(each.versions) transactions"
+            let text = "this host refuses \(count) of \(writer), so its rows differ from that host's: \(explanation(each.example))"
+            return Symptom(
+                cause == .forgottenDeletion ? .differingRows : .unapplied, text, about: "refused \(actor)", age: now - each.since)
+        }
+        return limited(symptoms, more: "more hosts whose transactions this host refuses")
+    }
+
+    private static func explanation(_ refusal: RefusedChunk) -> String {
+        switch refusal.cause {
+        case .forgottenDeletion:
+            "that host changed a row whose deletion is forgotten here, probably after it was away for too long. Stop it, restore it "
+                + "from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
+        case .noRoomToWait:
+            "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
+        case .incomplete, .quarantined, .other:
+            "\(refusal.reason). Remove that cause; sync offers the transactions again within 5 minutes"
+        }
+    }
+
+    /// The agent was not running for more than half of a tombstone retention.
+    static func longAbsence(_ absence: Duration) -> Symptom {
+        Symptom(
+            .differingRows,
+            "this host was away for \(words(absence)), more than half of the tombstone retention, so it may keep rows that the others have "
+                + "deleted, and they may refuse its writes. Run `patina cluster audit` here; if it names rows, restore this host from a "
+                + "backup of another one (`patina restore --self-actor-id`)",
+            about: "absence")
+    }
+}

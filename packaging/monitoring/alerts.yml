@@ -85,7 +85,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Rows at {{ $labels.instance }} differ, or differed, from those of other hosts"
-          description: "Run `patina cluster audit` there, and find who writes the file past the agent. `patina status` says more."
+          description: "Run `patina cluster audit` there. A host may have been away too long, or a program writes the file. `patina status` says more."
           runbook_url: file:///usr/share/patina/monitoring/troubles.md#rows-differ
 
       - alert: PatinaOtherTrouble

@@ -29,10 +29,11 @@ def test_reaper_filter(workspace: Workspace) -> None:
 
 
 def test_default(workspace: Workspace) -> None:
-    """`schema check` survives a default that SQLite alone crashes on."""
+    """`schema check` refuses a default that SQLite alone crashes on."""
     path = workspace.directory / "schema.sql"
     path.write_text(f"CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, v DEFAULT (json_extract('{HARMFUL}', '$.a')))")
-    run([workspace.patina, "schema", "check", path])
+    said = run([workspace.patina, "schema", "check", path], expect=1).stdout
+    check("schema.sql:1" in said and "malformed JSON" in said, said)
 
 
 def test_other_rows(workspace: Workspace) -> None:
@@ -66,6 +67,7 @@ def test_indexed_row_of_earlier_build(workspace: Workspace) -> None:
     indexed.terminate()
     # As an earlier build left it: entries that json(v) does not find again, and no record of the code that computed them.
     with contextlib.closing(sqlite3.connect(indexed.database, isolation_level=None)) as database:
+        database.create_function("this_table_is_replicated_and_written_only_through_patina", 0, lambda: 0)
         database.executescript("CREATE INDEX i ON d (hex(v)); DELETE FROM __patina_meta WHERE key = 'derived-by'")
         database.execute("PRAGMA writable_schema = ON")
         database.execute("UPDATE sqlite_schema SET sql = ? WHERE name = 'i'", (index,))

@@ -30,8 +30,8 @@ public enum FunctionFuzzProgram {
         }
         let counts = fuzzer.counts
         finish(
-            "seeds \(firstSeed) to \(seed - 1): \(counts.calls) calls of \(counts.names.count) functions and tables, \(counts.inSchemas) in "
-                + "indexes and generated columns; \(counts.refused) were refused with an error; \(failures) cases failed",
+            "seeds \(firstSeed) to \(seed - 1): \(counts.calls) calls of \(counts.names.count) functions and tables, "
+                + "\(counts.inSchemas) in indexes and generated columns; \(counts.refused) refused with an error; \(failures) cases failed",
             status: failures == 0 ? 0 : 1)
     }
 

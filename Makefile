@@ -101,9 +101,10 @@ check: deps ## Build and run only the named test targets (SUITE=Store or SUITE=S
 	@scripts/phase.sh tests $(TESTS) $(if $(FILTER),--filter '$(FILTER)') \
 		$$(printf '%sTests.\n' $(subst $(COMMA), ,$(SUITE)) | grep -qE '$(WAITING)' && echo --no-parallel)
 
-lint: deps ## Check the formatting of all Swift files, and the Python files that ruff.toml does not leave out
+lint: deps ## Check the formatting of Swift files; lint and type-check the Python files that are newer than those checks
 	$(SWIFT) format lint --strict --recursive --parallel $(FORMATTED)
 	.venv/bin/ruff check --quiet
+	scripts/check-types.sh
 
 format: ## Format all Swift files in place
 	$(SWIFT) format --in-place --recursive --parallel $(FORMATTED)

@@ -44,7 +44,7 @@ enum JSONBReaders {
     }()
 
     /// True where calls without JSONB cost what they cost in SQLite alone.
-    static var areDirect: Bool { (0..<scalars.count + aggregates.count).allSatisfy { own[$0].call != nil } }
+    static var areDirect: Bool { areNeeded && (0..<scalars.count + aggregates.count).allSatisfy { own[$0].call != nil } }
 
     /// False when there is no memory, or a statement is running.
     static func install(on database: OpaquePointer) -> Bool {

@@ -66,7 +66,7 @@ extension Store {
             guard let place = script.tables.firstIndex(where: { folded($0.shape.name) == folded(index.table) }) else { continue }
             let shape = script.tables[place].shape
             let old = IndexShape(name: index.name, isUnique: false, origin: .created, collations: [], sql: index.definition)
-            if let same = shape.indexes.firstIndex(where: { $0.isSame(as: old, of: shape) }) {
+            if let same = shape.indexes.firstIndex(where: { $0.meaning(in: shape) == old.meaning(in: shape) }) {
                 script.tables[place].shape.indexes.remove(at: same)
             } else if index.name.hasPrefix(StoredIndex.constraintPrefix), shape.indexes.contains(where: { $0.origin == .unique }) {
                 // The declaration would bring the constraint back, so the table stays as it is.

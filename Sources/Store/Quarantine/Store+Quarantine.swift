@@ -20,10 +20,9 @@ extension Store {
         return hasReleased
     }
 
-    /// The refusal of a quarantined version. Its mark makes the node count a gap and stop asking for the version.
+    /// The refusal of a quarantined version. Its cause makes the node count a gap and stop asking for the version.
     func quarantineRefusal(of id: ChunkID) -> RefusedChunk {
-        let count = crashGuard.policy.quarantined.count
-        return RefusedChunk(id: id, reason: "the version is in quarantine, where \(count)" + RefusedChunk.unfittingMark)
+        RefusedChunk(id: id, reason: "the version is in quarantine", cause: .quarantined)
     }
 
     /// Performs `StoreOperation.apply` with a transaction for each version. Reduced and empty versions are correct only together with the

@@ -2,6 +2,7 @@
 
 import json
 import re
+from typing import Any
 
 from harness import Agent, Workspace, check, check_equal, wait_until
 from tokens import Host, body_of, first_status
@@ -74,3 +75,22 @@ def test_diagnostics(workspace: Workspace) -> None:
 
     wait_until(lambda: shown("everything") == secrets, 60, "the unrestricted token sees everything", pause=0.3)
     check_equal([shown(token) for token in ("admin", "reader", "everything")], [[], secrets[:2], secrets], "what each token sees")
+
+
+def test_refusal_quotes_no_value(workspace: Workspace) -> None:
+    """The problem about refused transactions leaves SQLite's error, which can quote a value, to the log."""
+    table = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, path TEXT NOT NULL DEFAULT '$');"
+    writer = Agent(workspace, "writer", schema=table).start()
+    strict = Agent(workspace, "strict", [writer], schema=table + "CREATE INDEX i ON t (json_extract('{}', path));").start()
+
+    def status() -> dict[str, Any]:
+        return strict.client().request("GET", "/v1/status").json
+
+    # The index refuses these paths. They fill the 64 MiB for held values, so that the next transaction is refused as a whole.
+    for number in range(8):
+        writer.client().execute(f"INSERT INTO t VALUES ({number}, 'x' || char(0) || hex(zeroblob(4200000)))")
+    wait_until(lambda: status()["unapplied"] == 8, 120, "the large values are held", pause=0.3)
+    writer.client().execute("INSERT INTO t VALUES (8, 'CANARY')")
+    wait_until(lambda: "this host refuses" in str(status()["problems"]), 60, "the refusal is a problem", pause=0.3)
+    check("CANARY" not in str(status()), f"the status quotes a value: {status()['problems']}")
+    check("CANARY" in strict.log_text(), f"the log has the reason: {strict.log_end()}")

@@ -9,10 +9,21 @@ struct SchemaFailure: Sendable {
     init?(_ error: StoreError, in store: Store, logger: Logger) {
         guard store.canContinue(afterSchemaError: error) else { return nil }
         logger.error("could not execute schema; the tables are unchanged until a reload succeeds", metadata: ["reason": "\(error)"])
-        let reason = error.description.prefix { $0 != "\n" }
         symptom = Symptom(
-            .other, "the schema files are not applied, and the tables are unchanged: \(reason). Fix the cause and run `patina reload`",
+            .other,
+            "the schema files are not applied, and the tables are unchanged: \(Self.publicReason(error)). Fix the cause and run "
+                + "`patina reload`",
             about: "schema files")
+    }
+
+    /// Problems reach all members, and tokens that may not read the tables. An error that can quote a key or a value stays in the log.
+    private static func publicReason(_ error: StoreError) -> String {
+        let pointer = "the agent's log has the reason"
+        return switch error {
+        case .refusedSchema: String(error.description.prefix { $0 != "\n" })
+        case .schema(let file, let line, _): "\(file):\(line): the database does not accept this definition, and \(pointer)"
+        default: error.isPassing ? error.description : pointer
+        }
     }
 }
 

@@ -31,7 +31,9 @@ extension Symptom {
         case .noRoomToWait:
             "\(refusal.reason). Give this host the schema files of the others and run `patina reload`, or resume the paused table"
         case .incomplete, .quarantined, .other:
-            "\(refusal.reason). Remove that cause; sync offers the transactions again within 5 minutes"
+            // The reason can quote a value, and troubles reach tokens that may not read its table.
+            "the agent's log has the reason (\"a change was refused\"). Remove that cause; sync offers the transactions again within "
+                + "5 minutes"
         }
     }
 

@@ -7,13 +7,16 @@ struct IntegrityCheck {
     private static let limit = 10
 
     private let connection: Connection
+    private let pragma: String
     /// Complaints about values that were looked into, by their text, which names the column and not the row.
     private var judged: [String: Bool] = [:]
 
     /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
     private(set) var expressionError: StoreError?
 
-    init(_ connection: Connection) { self.connection = connection }
+    init(_ connection: Connection, comparesIndexes: Bool = true) {
+        (self.connection, pragma) = (connection, comparesIndexes ? "integrity_check" : "quick_check")
+    }
 
     /// A sentence for each thing that is wrong, ten at most.
     mutating func run() throws(StoreError) -> [String] {
@@ -22,9 +25,24 @@ struct IntegrityCheck {
         return isCut ? try run(limit: Int(Int32.max)).found : found
     }
 
+    /// Checks table by table, and skips those that need a function or a collation of another program.
+    private mutating func runForEachTable() throws(StoreError) -> [String] {
+        let names = try connection.prepareUncached("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 ORDER BY name")
+        var found: [String] = []
+        while found.count < Self.limit, try names.step() {
+            guard let check = try connection.prepareIfPossible("PRAGMA \(pragma)(\(quotedText(names.text(0))))") else { continue }
+            found += try run(check, limit: Self.limit).found
+        }
+        return Array(found.prefix(Self.limit))
+    }
+
     private mutating func run(limit: Int) throws(StoreError) -> (found: [String], isCut: Bool) {
+        guard let check = try connection.prepareIfPossible("PRAGMA \(pragma)(\(limit))") else { return (try runForEachTable(), false) }
+        return try run(check, limit: limit)
+    }
+
+    private mutating func run(_ check: PreparedStatement, limit: Int) throws(StoreError) -> (found: [String], isCut: Bool) {
         var (found, count): ([String], Int) = ([], 0)
-        let check = try connection.prepareForMerge("PRAGMA integrity_check(\(limit))")
         defer { check.reset() }
         while found.count < Self.limit {
             do throws(StoreError) { guard try check.step() else { break } } catch {

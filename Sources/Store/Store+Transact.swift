@@ -117,7 +117,7 @@ extension Store {
             if let refusal = context.refusal ?? QueryTables.refusal(of: error) {
                 throw .statementRefused(message: refusal, sql: statement.sql)
             }
-            throw error.isOutOfMemory ? Self.outOfMemory : error
+            throw error.isOutOfMemory ? Self.outOfMemory : indexAlarm.diagnose(error)
         }
     }
 

@@ -115,7 +115,8 @@ private struct TransactionGroup {
         } catch {
             end()
             store.context.phase = .own
-            if isFirst {
+            // SQLite refuses to commit a transaction in which it has found an index entry without a row.
+            if isFirst || error.isCorruptIndex {
                 store.connection.rollBack()
             } else if store.connection.isInTransaction {
                 do throws(StoreError) {

@@ -84,6 +84,7 @@ public final class Store {
     var lacked = LackedNames()
     var copies = StoreCopies()
     var derived = DerivedState()
+    let indexAlarm: IndexAlarm
     /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
     var forgottenHeld = HeldTotals()
     lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
@@ -160,6 +161,7 @@ public final class Store {
         }
         self.location = location
         self.options = options
+        indexAlarm = IndexAlarm(location, options)
         logsWrites = options.writeLog != nil
         tally = options.simulated ? nil : WriteTally()
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
@@ -212,7 +214,7 @@ public final class Store {
     public func close() {
         guard !isClosed else { return }
         // SQLite moves the log when it closes the database.
-        if files.isWatching { lookAfterFile() }
+        if files.isWatching { lookAfterFile(hasFailed: false) }
         if failure == nil { try? closeCatchUpRecord() }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
@@ -243,7 +245,8 @@ public final class Store {
     public func readers() throws(StoreError) -> ReaderSource {
         try checkUsable()
         try shareMemory()
-        return ReaderSource(location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes, activity: tally?.activity)
+        return ReaderSource(
+            location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes, activity: tally?.activity, alarm: indexAlarm)
     }
 
     /// Lets others at a database in memory that was this connection's alone.

@@ -7,10 +7,14 @@ public struct ReaderSource: Sendable {
     let options: StoreOptions
     private let epoch: SchemaEpoch
     private let notes: LedgerNotes
+    let indexAlarm: IndexAlarm
     /// Nil in simulations.
     package let activity: TableActivity?
 
-    init(location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?) {
+    init(
+        location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?, alarm: IndexAlarm
+    ) {
+        indexAlarm = alarm
         self.activity = activity
         self.location = location
         self.options = options
@@ -30,7 +34,7 @@ public struct ReaderSource: Sendable {
     }
 
     public func make() throws(StoreError) -> StoreReader {
-        try StoreReader(location, options: options, epoch: epoch, notes: notes)
+        try StoreReader(location, options: options, epoch: epoch, notes: notes, indexAlarm: indexAlarm)
     }
 }
 
@@ -50,7 +54,7 @@ public final class StoreReader {
 
     init(
         _ location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch = SchemaEpoch(),
-        notes: LedgerNotes = LedgerNotes()
+        notes: LedgerNotes = LedgerNotes(), indexAlarm: IndexAlarm? = nil
     ) throws(StoreError) {
         self.options = options
         self.epoch = epoch
@@ -73,6 +77,7 @@ public final class StoreReader {
             connection.close()
             throw error
         }
+        connection.indexAlarm = indexAlarm
         authorizer.install(connection.handle)
         connection.boundValues(true)
     }

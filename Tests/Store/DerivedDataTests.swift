@@ -128,6 +128,20 @@ final class DerivedDataTests {
         try store.expectSound()
     }
 
+    @Test("derived data: an index entry without a row does not fail the transactions that share the commit")
+    func entryWithoutRow() throws {
+        let schema = "CREATE TABLE t (id INTEGER PRIMARY KEY, v, w); CREATE INDEX i ON t (v) WHERE abs(v) > 5"
+        try writeWithOtherSQLite(schema, "INSERT INTO t VALUES (1, 1, 0), (2, 9, 0)", keepsStamp: true)
+        let store = try open(schema)
+        try store.run("DELETE FROM t WHERE id = 1")
+        var waiting = ["INSERT INTO t VALUES (3, 3, 0)", "UPDATE t INDEXED BY i SET w = w + 1 WHERE abs(v) > 5 AND v > 0"][...]
+        let results = store.transactTogether { waiting.popFirst().map { SharedTransaction([Statement($0)]) } }
+        #expect(try results.map { try $0.get().version } == [3, 4])
+        #expect(store.takeDerivedDataEvents().contains { $0.contains("rebuilt all indexes") })
+        #expect(try store.text("SELECT w FROM t ORDER BY id") == ["1", "0"])
+        try store.expectSound()
+    }
+
     @Test("derived data: an index that no rebuild fixes fails the write, a bounded number of rebuilds later")
     func hopeless() throws {
         let store = try open(Self.partial)

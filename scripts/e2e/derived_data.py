@@ -58,6 +58,63 @@ def test_corrupt_index(workspace: Workspace) -> None:
         check_equal(second.client().query("SELECT id FROM t WHERE round(price, 2) = 3.5"), [[3]], "rows found by the index")
 
 
+def test_index_entry_without_a_row(workspace: Workspace) -> None:
+    """A write and a query follow an index entry whose row is gone; the agent rebuilds the index and keeps running."""
+    agent = Agent(workspace, "a", schema=TABLE + "CREATE INDEX dear ON t (price) WHERE round(price, 2) > 5;").start()
+    agent.client().execute("INSERT INTO t (id, price) VALUES (1, 1.5), (2, 2.5), (3, 9.5)")
+    dear = "WHERE round(price, 2) > 5 AND price > 0"
+    query = f"SELECT id, doc FROM t INDEXED BY dear {dear}"
+    for row in (1, 2):
+        agent.terminate()
+        run_with_other_sqlite(agent.database, "REINDEX dear")
+        # This SQLite does not expect the row in the index, and leaves its entry there.
+        agent.start().client().execute(f"DELETE FROM t WHERE id = {row}")
+        if row == 1:
+            agent.client().execute(f"UPDATE t INDEXED BY dear SET doc = coalesce(doc, 'dear') {dear}")
+        else:
+            answer = agent.client().request("POST", "/v1/queries", json.dumps(query).encode())
+            check("an index does not match" in answer.text, f"the query's error: {answer.text}")
+        wait_until(lambda row=row: agent.answers() and agent.log_text().count("rebuilt all indexes") == row, 20, "the index is rebuilt")
+        check_equal(agent.client().query(query), [[3, "dear"]], "rows found by the index")
+
+
+def test_misread_defaults(workspace: Workspace) -> None:
+    """Rows that an earlier release left with wrong defaults get those of other nodes. Written values stay."""
+    table = "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY{})"
+    index = "; CREATE INDEX by_time ON t (at);"
+    agent = Agent(workspace, "a", schema=table.format("")).start()
+    agent.client().execute("INSERT INTO t VALUES ('old')")
+    (agent.directory / "schema.sql").write_text(table.format(", at INTEGER DEFAULT 0, rate TEXT DEFAULT '0.0'") + index)
+    agent.cli("reload")
+    agent.client().execute("INSERT INTO t VALUES ('written', NULL, '0.00')")
+    agent.terminate()
+    changed = table.format(", at INTEGER DEFAULT (unixepoch()), rate TEXT DEFAULT 0.00")
+    (agent.directory / "schema.sql").write_text(changed + index)
+    replacement = f"PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = '{changed}' WHERE name = 't';"
+    run_with_other_sqlite(agent.database, OTHER_STAMP + replacement)
+    rows = [["old", 0, "0.0"], ["written", None, "0.00"]]
+    check_equal(agent.start().client().query("SELECT * FROM t ORDER BY id"), rows, "the rows")
+    agent.terminate()
+    agent.cli("db", "check")
+
+
+def test_table_of_another_program(workspace: Workspace) -> None:
+    """A backup is restored although a local table needs a function that the agent lacks. The other tables are still checked."""
+    agent = Agent(workspace, "a", schema=TABLE + "CREATE INDEX plain ON t (price);").start()
+    agent.client().execute("INSERT INTO t (id, price) VALUES (1, 2.5)")
+    agent.terminate()
+    with contextlib.closing(sqlite3.connect(agent.database)) as connection:
+        connection.create_function("mine", 1, lambda value: value, deterministic=True)
+        connection.executescript("CREATE TABLE own (v); CREATE INDEX by_mine ON own (mine(v)); INSERT INTO own VALUES (1)")
+    backup = agent.directory / "backup.db"
+    agent.cli("backup", backup)
+    agent.cli("restore", backup)
+    other = "CREATE INDEX plain ON t (doc)"
+    run_with_other_sqlite(backup, f"PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = '{other}' WHERE name = 'plain'")
+    check("missing from index plain" in agent.cli("restore", backup, expect=1).stderr, "the damaged backup is refused")
+    check_equal(agent.start().client().query("SELECT v FROM own"), [[1]], "the rows of the local table")
+
+
 def test_row_that_cannot_be_indexed(workspace: Workspace) -> None:
     """The agent starts and reports it; after the row is deleted, a reload brings the index back."""
     agent = Agent(workspace, "a", schema=TABLE).start()

@@ -29,6 +29,8 @@ package final class Connection {
     var hasNewerFunctions = false
     /// The version that the open transaction becomes; nil for connections that run none of clients.
     var nextVersion: (() throws(StoreError) -> UInt64)?
+    /// For connections that run the queries of clients. The writer asks it by itself, for their statements only.
+    var indexAlarm: IndexAlarm?
     let interrupter: Interrupter
     /// Nil where SQLite gets all the locks that it asks for.
     private(set) var writerLocks: WriterLocks?
@@ -341,9 +343,10 @@ package final class Connection {
             return wantOfIndex(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
         // A module says so of what it was given.
         case SQLITE_CORRUPT where code == Self.corruptContent: return .sqlite(code: SQLITE_ERROR, message: message, sql: sql)
-        case SQLITE_CORRUPT where code == StoreError.corruptIndexCode:
-            return .sqlite(code: code, message: "\(name): an index does not match its table", sql: sql)
-        case SQLITE_CORRUPT, SQLITE_NOTADB: return .corrupt(message: "\(name): \(message)")
+        case SQLITE_CORRUPT where code == StoreError.corruptIndexCode: return .corruptIndex(in: name, sql: sql)
+        case SQLITE_CORRUPT, SQLITE_NOTADB:
+            let damage = StoreError.corrupt(message: "\(name): \(message)")
+            return indexAlarm?.diagnose(damage) ?? damage
         case SQLITE_ERROR where message.hasPrefix("LIKE or GLOB"):
             return .sqlite(code: code, message: interrupter.patternBound.map { "\(message): \($0)" } ?? message, sql: sql)
         default: return .sqlite(code: code, message: message, sql: sql)

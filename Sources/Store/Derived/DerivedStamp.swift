@@ -50,7 +50,9 @@ enum DerivedStamp {
 
     /// Carries the stamp over to a new opening, or removes it if a rebuild is needed. Runs in the transaction that counts the opening.
     static func advance(_ connection: Connection, _ actor: ActorID, from previous: UInt64, to generation: UInt64) throws(StoreError) {
-        if try !isCurrent(connection, actor, generation: previous), try !DerivedData(connection).isEmpty { return try remove(connection) }
+        if try !isCurrent(connection, actor, generation: previous) {
+            guard try DerivedData(connection).isEmpty, try MisreadDefault.all(connection).isEmpty else { return try remove(connection) }
+        }
         try write(connection, actor, generation: generation)
     }
 }

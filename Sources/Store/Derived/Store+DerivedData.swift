@@ -12,6 +12,8 @@ struct DerivedState {
     var suspended: [StoredIndex] = []
     /// Tables whose stored generated columns could not all be recomputed.
     var staleTables: [String] = []
+    /// A `MisreadDefault` could not be corrected, so the next start has to try again.
+    var hasMisreadDefaults = false
     var events: [String] = []
     var isRebuilding = false
     /// The start of the current period in nanoseconds of the wall clock, and the repairs in it.
@@ -46,6 +48,7 @@ extension Store {
         if try !DerivedStamp.isCurrent(connection, actor, generation: generation) {
             let data = try DerivedData(connection)
             try rebuild(data.indexes, suspendsWithoutRoom: true)
+            derived.hasMisreadDefaults = try !correctMisreadDefaults()
             derived.staleTables = data.tables
             if data.tables.isEmpty { try stamp() }
             if !data.isEmpty {
@@ -66,7 +69,7 @@ extension Store {
             guard let place = script.tables.firstIndex(where: { folded($0.shape.name) == folded(index.table) }) else { continue }
             let shape = script.tables[place].shape
             let old = IndexShape(name: index.name, isUnique: false, origin: .created, collations: [], sql: index.definition)
-            if let same = shape.indexes.firstIndex(where: { $0.isSame(as: old, of: shape) }) {
+            if let same = shape.indexes.firstIndex(where: { $0.meaning(in: shape) == old.meaning(in: shape) }) {
                 script.tables[place].shape.indexes.remove(at: same)
             } else if index.name.hasPrefix(StoredIndex.constraintPrefix), shape.indexes.contains(where: { $0.origin == .unique }) {
                 // The declaration would bring the constraint back, so the table stays as it is.
@@ -94,6 +97,7 @@ extension Store {
     /// Rebuilds all indexes, because SQLite does not say which one is corrupt. To be called outside of a transaction.
     func repairIndexes() {
         guard !derived.isRebuilding, failure == nil else { return }
+        defer { indexAlarm.reset() }
         // An overwritten file looks the same, and must not be written to.
         if files.isWatching { lookAfterFile(hasFailed: true) }
         guard failure == nil else { return }
@@ -195,7 +199,36 @@ extension Store {
         return cause
     }
 
+    /// Writes the default into rows that never got a value and show a `MisreadDefault`. Returns false when that failed for a column.
+    private func correctMisreadDefaults() throws(StoreError) -> Bool {
+        var isComplete = true
+        for misread in try MisreadDefault.all(connection) where catalog.table(named: misread.shape.name) != nil {
+            let (table, column) = (misread.shape.name, misread.column)
+            do throws(StoreError) {
+                if let condition = misread.condition {
+                    guard try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(table)) NOT INDEXED WHERE \(condition))") != 0
+                    else { continue }
+                }
+                // They hold what the rows showed under an earlier definition, or with another SQLite.
+                try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsWithoutRoom: false)
+                guard let condition = misread.condition else { continue }
+                var count = 0
+                try changeDerivedData { () throws(StoreError) in
+                    try clocks.fold()
+                    count = try applyDefaults(of: [column], misread.shape, where: condition)
+                }
+                if count > 0 { derived.record("corrected the default of column \(column) of table \(table) (rows: \(count))") }
+            } catch {
+                guard error.isRefusedValue || error.isLackOfRoom || error.isCorruptIndex else { throw error }
+                derived.record("the default of column \(column) of table \(table) is wrong in old rows, and cannot be corrected: \(error)")
+                isComplete = false
+            }
+        }
+        return isComplete
+    }
+
     private func stamp() throws(StoreError) {
+        guard !derived.hasMisreadDefaults else { return }
         do throws(StoreError) {
             try write { () throws(StoreError) in try DerivedStamp.write(connection, actor, generation: generation) }
         } catch {
@@ -226,7 +259,11 @@ extension StoreError {
     /// SQLITE_CORRUPT_INDEX, a macro that Swift does not see.
     static let corruptIndexCode = SQLITE_CORRUPT | 3 << 8
 
-    /// True when an index lacks the entry of a row. The tables are intact, so a rebuild fixes it.
+    static func corruptIndex(in database: String, sql: String?) -> StoreError {
+        .sqlite(code: corruptIndexCode, message: "\(database): an index does not match its table", sql: sql)
+    }
+
+    /// True when an index lacks the entry of a row, or has one without a row. The tables are intact, so a rebuild fixes it.
     var isCorruptIndex: Bool { if case .sqlite(Self.corruptIndexCode, _, _) = self { true } else { false } }
 
     fileprivate var isLackOfRoom: Bool { isOutOfSpace || isOutOfMemory }

@@ -297,7 +297,9 @@ extension ReaderSource {
     ///
     /// - Parameter sortsOnDisk: for queries that may take long.
     package func makeEvaluation(sortsOnDisk: Bool = false) throws(StoreError) -> EvaluationConnection {
-        try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk)
+        let made = try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk)
+        made.connection.indexAlarm = indexAlarm
+        return made
     }
 }
 

@@ -5,7 +5,10 @@ import CSQLite
 extension Store {
     /// Finds out whether somebody deleted, replaced or overwrote the database's file, or those of its log. Then everything is saved, as far
     /// as it is there, and the store fails: what it acknowledged from here on would be lost with the next start.
-    public func lookAfterFile() { lookAfterFile(hasFailed: false) }
+    public func lookAfterFile() {
+        lookAfterFile(hasFailed: false)
+        if indexAlarm.isRaised, !isClosed { repairIndexes() }
+    }
 
     /// - Parameter hasFailed: an error is looked into; whether others have written says nothing of it.
     func lookAfterFile(hasFailed: Bool) {

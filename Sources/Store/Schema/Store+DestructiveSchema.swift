@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaProtocol
 
 /// Changes of the schema that lose data on this node. What goes is put out of sight under a name of ours, which costs the same however
@@ -67,10 +68,15 @@ extension Store {
     }
 
     /// Rows without a cell of a column hold its default, on every node, whenever it got the column: so also after the default changed.
-    func applyDefaults(of names: [String], _ shape: TableShape) throws(StoreError) {
+    /// Returns how many values it wrote.
+    ///
+    /// - Parameter condition: SQL that a row has to satisfy as well.
+    @discardableResult
+    func applyDefaults(of names: [String], _ shape: TableShape, where condition: String = "1") throws(StoreError) -> Int {
         // The catalog as it was tells which numbers the columns have in the records.
         guard let before = catalog.table(named: shape.name) else { preconditionFailure("only replicated tables are changed") }
         let defaults = DefaultValues()
+        var count = 0
         for name in names {
             guard let column = shape.column(named: name), let number = before.columnNumbers[name] else { continue }
             let value = try defaults.value(of: column, in: shape).value
@@ -81,7 +87,8 @@ extension Store {
                 shape.keying == .packedKey
                 ? keys.enumerated().map { "\(quoted($1)) = ?\($0 + 2)" }.joined(separator: " AND ") : "\(rowid) = ?2"
             // As in a merge, a CHECK does not apply.
-            let update = try connection.prepareForMerge("UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row)")
+            let update = try connection.prepareForMerge(
+                "UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row) AND \(condition)")
             let records = try connection.prepareUncached("SELECT key, clock FROM \(quoted(Table.clockTable(of: shape.name)))")
             while try records.step() {
                 let clock = try clocks.decode(records.blob(1)[...], before).clock
@@ -97,7 +104,9 @@ extension Store {
                     try update.bind(2, records.integer(0))
                 }
                 try update.run()
+                count += Int(sqlite3_changes(connection.handle))
             }
         }
+        return count
     }
 }

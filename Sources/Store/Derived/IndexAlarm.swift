@@ -1,0 +1,45 @@
+import CSQLite
+import Synchronization
+
+/// Tells an index entry without a row from damaged pages, and asks the writer to rebuild the indexes. A store shares it with its readers.
+///
+/// SQLite reports both as plain `SQLITE_CORRUPT`. If all pages are sound, only an index can be at fault.
+final class IndexAlarm: Sendable {
+    /// Checks per opening of the store. Each reads the whole database; beyond the limit the error counts as damage.
+    static let checkLimit = 10
+
+    /// Nil where nothing is checked.
+    private let path: String?
+    private let checks = Atomic(0)
+    private let raised = Atomic(false)
+
+    init(_ location: StoreLocation, _ options: StoreOptions) {
+        if case .file(let file) = location, !options.simulated { path = file } else { path = nil }
+    }
+
+    /// The indexes have to be rebuilt.
+    var isRaised: Bool { raised.load(ordering: .relaxed) }
+
+    func reset() { raised.store(false, ordering: .relaxed) }
+
+    /// For an error of a statement that may have read an index. Returns a corrupt index in place of damage if the pages are sound.
+    func diagnose(_ error: StoreError) -> StoreError {
+        guard case .corrupt = error, let path else { return error }
+        if !isRaised {
+            guard checks.add(1, ordering: .relaxed).newValue <= Self.checkLimit,
+                QueryMemory.forPages({ (try? Self.hasSoundPages(path)) ?? false })
+            else { return error }
+            raised.store(true, ordering: .relaxed)
+        }
+        return .corruptIndex(in: path, sql: nil)
+    }
+
+    /// Uses a connection of its own, because the one that failed is in the middle of a client's statement.
+    private static func hasSoundPages(_ path: String) throws(StoreError) -> Bool {
+        let connection = try Connection(.file(path), readOnly: true, userStatementLimit: 0, definesGuard: true)
+        defer { connection.close() }
+        connection.addNewerFunctions()
+        var check = IntegrityCheck(connection, comparesIndexes: false)
+        return try check.run().isEmpty
+    }
+}

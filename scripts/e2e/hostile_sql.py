@@ -114,3 +114,14 @@ def test_memory(workspace: Workspace) -> None:
     ids = json.dumps(list(range(100_000)))
     for _ in range(8):
         check_equal(client.scalar(["SELECT count(*) FROM unnest(?)", [ids]]), 100_000, "a list that fits the budget")
+
+
+def test_substring(workspace: Workspace) -> None:
+    """`substr` with two arguments answers as plain SQLite does, so a client and a merge compute the same index entry for it."""
+    client = Agent(workspace, "agent").start().client()
+    starts = ["0", "1", "2", "9", "-1", "-3", "-9", "'2'", "2.7", "NULL", "-300000000", "-1000000001", "4294967298", "-9223372036854775807"]
+    texts = ["'aöc€'", "''", "x''", "x'00ff41'", "12.5", "NULL", "'a' || char(0) || 'bc'", "CAST(x'80c3c38041' AS TEXT)"]
+    for name in ("substr", "substring"):
+        for text in texts:
+            query = "SELECT " + ", ".join(f"typeof({name}({text}, {start})) || hex({name}({text}, {start}))" for start in starts)
+            check_equal("|".join(client.query(query)[0]), run(["sqlite3", ":memory:", query]).stdout.strip(), f"{name} of {text}")

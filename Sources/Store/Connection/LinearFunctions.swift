@@ -24,6 +24,8 @@ enum LinearFunctions {
         try add("trim", 2, to: connection) { call, _, arguments in LinearFunctions.trim(call, arguments, [.left, .right]) }
         try add("ltrim", 2, to: connection) { call, _, arguments in LinearFunctions.trim(call, arguments, .left) }
         try add("rtrim", 2, to: connection) { call, _, arguments in LinearFunctions.trim(call, arguments, .right) }
+        try add("substr", 2, to: connection) { call, _, arguments in SubstringFunction.answer(call, arguments) }
+        try add("substring", 2, to: connection) { call, _, arguments in SubstringFunction.answer(call, arguments) }
     }
 
     private static func add(_ name: String, _ count: Int32, to connection: Connection, _ body: Function) throws(StoreError) {

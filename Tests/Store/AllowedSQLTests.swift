@@ -60,7 +60,7 @@ struct AllowedSQLTests {
     @Test("allowed SQL: each module of SQLite is kept, or taken away for a reason")
     func modules() throws {
         let here = try list("SELECT name FROM pragma_module_list")
-        #expect(here.contains("json_each"))
+        #expect(here.contains("fts5"))
         for name in names(Self.modulesOfDebian12) + names(Self.modulesOfDebian13) + here where !name.hasPrefix("pragma_") {
             let isRefused = AllowedSQL.refusedModules[name] != nil
             #expect(AllowedSQL.modules.contains(name) != isRefused, "\(name): decide whether clients may use it")

@@ -100,8 +100,10 @@ import Testing
         defer { for store in [writer, reader] { store.close() } }
         reader.take(try writer.run("INSERT INTO t (id) VALUES (1), (2)").chunks)
         #expect(try reader.text("SELECT n FROM t") == writer.text("SELECT n FROM t"))
-        let error = try #require(throws: StoreError.self) { try writer.run("INSERT OR REPLACE INTO t (id, n) VALUES (1, NULL)") }
-        #expect(error.description.contains("leave the column out"))
+        // A SQLite that lets the store capture the default takes the statement; the others refuse it. The nodes agree either way.
+        do { reader.take(try writer.run("INSERT OR REPLACE INTO t (id, n) VALUES (1, NULL)").chunks) } catch {
+            #expect("\(error)".contains("leave the column out"))
+        }
         #expect(try reader.text("SELECT n FROM t") == writer.text("SELECT n FROM t"))
     }
 

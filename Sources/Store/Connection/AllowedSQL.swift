@@ -43,7 +43,8 @@ package enum AllowedSQL {
     package static let refusedFunctions: [String: String] = [
         "fts3_tokenizer": "it shows addresses of the agent's process and takes others, which SQLite then calls",
         "fts5": "it is for programs that are linked with SQLite", "load_extension": "it loads code into the agent",
-        "optimize": "it writes",
+        "fts5_get_locale": "it is for custom tokenizers", "fts5_locale": "it is for custom tokenizers",
+        "fts5_insttoken": "it is for programs that are linked with SQLite", "optimize": "it writes",
         "rtreecheck": "it is for tests of SQLite", "rtreedepth": "it is for tests of SQLite", "rtreenode": "it is for tests of SQLite",
         "sqlite_log": "it writes into the log of the agent's process", "sqlite_offset": "it shows where the file has a row",
     ]

@@ -76,6 +76,15 @@ enum Affinity {
             guard skipDigits() > 0 else { return false }
         }
         skipBlanks()
-        return position == text.count
+        return position == text.count || (text[position] == 0 && endsNumberAtNUL)
     }
+
+    /// Newer versions of SQLite, such as 3.53, ignore whatever follows a NUL when they convert a text to a number.
+    private static let endsNumberAtNUL: Bool = {
+        guard let scratch = try? Connection.unguarded() else { return false }
+        defer { scratch.close() }
+        try? scratch.execute("CREATE TABLE t (v INTEGER)")
+        try? scratch.execute("INSERT INTO t VALUES (CAST(x'310061' AS TEXT))")
+        return (try? scratch.integer("SELECT typeof(v) = 'integer' FROM t")) == 1
+    }()
 }

@@ -42,7 +42,7 @@ static inline sqlite3_destructor_type patina_sqlite3_transient(void) { return SQ
 // Declared under a macro of GNU's that Swift does not set. Takes the sum of both lengths, not their product.
 extern void *memmem(const void *text, size_t length, const void *part, size_t part_length);
 
-// How SQLite 3.38 to 3.53 describe a function of their own. The interface has no way to call one that a program has defined anew.
+// How SQLite 3.38 to 3.53 describe a function of their own. The interface has no way to call one that a program has redefined.
 typedef struct patina_sqlite3_function {
     signed char count;
     unsigned flags;

@@ -2,7 +2,8 @@ import PatinaJSON
 import PatinaProtocol
 
 /// A number that a running agent tells of itself, declared once: `/v1/status`, `/v1/health`, the admin socket and the table in
-/// `docs/http-api.md` take name, unit, meaning and value from here. A new one is a field of `AgentStatus` and an entry of `status`.
+/// `docs/reference/http-api.md` take name, unit, meaning and value from here. A new one is a field of `AgentStatus` and an entry of
+/// `status`.
 public struct AgentMeasure: Sendable {
     public enum Kind: String, Sendable {
         /// How things are now.
@@ -132,7 +133,7 @@ extension AgentMeasure {
         "compression.unread", .counter, "compressed messages and sessions that were malformed, or whose dictionary was not here"
     ) { $0.compression.unread }
 
-    /// The table of `docs/http-api.md`.
+    /// The table of `docs/reference/http-api.md`.
     package static var table: String {
         let rows = all.map { measure in
             let places = [("status", status), ("health", health), ("audit", audit)].filter { $0.1.contains { $0.name == measure.name } }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// How far the copy of a database has got that a node takes (`docs/copies.md`).
+/// How far the copy of a database has got that a node takes (`docs/internals/snapshot-transfer.md`).
 package struct IncomingCopy: Hashable, Sendable {
     package let giver: Address
     /// Of the giver's database. No index travels, so a copy mostly has fewer; nobody knows how many before it is made.

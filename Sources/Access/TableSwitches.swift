@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
-/// A backend whose tables can be paused (`docs/pausing.md`).
+/// A backend whose tables can be paused (`docs/guides/pause-a-table.md`).
 package protocol TableSwitches: AgentBackend {
     /// Every replicated table, and whether this node merges what others write to it.
     func tableSpreads() async throws(StoreError) -> [TableSpread]

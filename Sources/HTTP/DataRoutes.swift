@@ -158,7 +158,7 @@ extension StoreError {
         }
     }
 
-    /// What a failure tells beyond that this attempt is taken back (`docs/failures.md`).
+    /// What a failure tells beyond that this attempt is taken back (`docs/reference/errors.md`).
     fileprivate func code(hasKey: Bool) -> String? {
         // A commit whose sync has failed may be in the log all the same, and be found by the next start.
         if isFatal { return "outcome_unknown" }

@@ -1,8 +1,8 @@
 import PatinaAccess
 import PatinaWeb
 
-/// A path of the API, declared once: who may ask it and how, what answers, `/v1/openapi.json` and the table in `docs/http-api.md` follow
-/// from here. A new route is one entry in `Route.all`.
+/// A path of the API, declared once: who may ask it and how, what answers, `/v1/openapi.json` and the table in `docs/reference/http-api.md`
+/// follow from here. A new route is one entry in `Route.all`.
 final class Route: Sendable {
     /// What a request does, which decides about pages of other origins.
     enum Nature {
@@ -133,7 +133,7 @@ final class Route: Sendable {
 }
 
 extension Route {
-    /// The table of `docs/http-api.md`.
+    /// The table of `docs/reference/http-api.md`.
     static var table: String {
         var lines = ["| route | in the query | at once | what it does |", "|---|---|---|---|"]
         var lane: Lane?

@@ -4,7 +4,8 @@ import PatinaProtocol
 /// A replicated SQLite database: the one connection that writes it.
 ///
 /// Local transactions are captured while they run and become versions; versions of other actors are merged row by row; what is
-/// known of every actor's versions changes in the same transactions. `docs/store.md` has its parts, `docs/merging.md` the model.
+/// known of every actor's versions changes in the same transactions. `docs/internals/store.md` has its parts, `docs/internals/merging.md`
+/// the model.
 ///
 /// Not sendable: one thread owns it. `interrupter` alone may be used from other threads.
 public final class Store {

@@ -42,7 +42,7 @@ public struct StoreOptions: Sendable {
     /// (in a simulation at most 1,024). Bounds the memory, the time of opening, and the work that one transaction may meet.
     public var unfoldedClocks = 16_384
     /// How old a deletion must be before `Store.maintain` removes its tombstone; the same on all nodes. Nil: tombstones are kept for ever.
-    /// A change may then be half as old when it arrives; see `docs/tombstones.md`.
+    /// A change may then be half as old when it arrives; see `docs/internals/tombstones.md`.
     public var tombstoneRetention: Duration?
     /// The same for single tables, to which `tombstoneRetention` does not apply then. A rule that cannot be followed (there is no such
     /// table, the filter is no SQL) makes `Store.maintain` throw at the end of each pass, in which the others were followed.

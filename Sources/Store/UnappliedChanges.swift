@@ -2,7 +2,8 @@ import CSQLite
 import Glibc
 import PatinaProtocol
 
-/// Something that a node wrote and that no table of a database shows as it was written (`docs/merging.md`, "What a table does not take").
+/// Something that a node wrote and that no table of a database shows as it was written (`docs/internals/merging.md`, "What a table does not
+/// take").
 public struct UnappliedChange: Hashable, Sendable {
     /// Nil for a version that waits as a whole, because the schema does not have a table or column of it.
     public var table: String?

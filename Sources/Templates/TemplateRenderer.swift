@@ -80,7 +80,7 @@ final class TemplateRenderer {
         let place =
             error.origin.isKnown && error.calls.allSatisfy { $0.source.isEmpty } ? ":\(error.origin.line):\(error.origin.column)" : ""
         let excerpt = error.excerpt(of: text).map { "\n" + $0 } ?? ""
-        let advice = error.limit.map { "\nThe template reached the limit \($0); see docs/templates.md#limits" } ?? ""
+        let advice = error.limit.map { "\nThe template reached the limit \($0); see docs/guides/templates.md#limits" } ?? ""
         var fault = TemplateFault("\(rule.source)\(place): \(error.message)\(excerpt)\(advice)")
         fault.limit = error.limit
         return fault

@@ -15,7 +15,7 @@ struct ConsulSync: ParsableCommand {
         abstract: "Copies services and checks of this host's Consul agent to every node, until it is stopped.",
         discussion: """
             Asks the Consul agent that consul.client of the configuration names, and writes the tables consul_services and consul_checks \
-            through the agent on this host. While Consul does not answer, the rows stay as they are. docs/consul.md says more.
+            through the agent on this host. While Consul does not answer, the rows stay as they are. docs/guides/service-discovery.md says more.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -29,7 +29,7 @@ struct DbCheck: ParsableCommand {
         abstract: "Checks every invariant of a database file.",
         discussion: """
             Looks at SQLite's own structures, and whether rows, clocks, tombstones, versions, bookkeeping and the reservation of version \
-            numbers agree (docs/storage-format.md lists the invariants). Reads only. No agent may have the file open: stop it, or check a \
+            numbers agree (docs/reference/storage-format.md lists the invariants). Reads only. No agent may have the file open: stop it, or check a \
             backup.
 
             Exit codes: 0 the database is sound; 1 it is not, and each violation is a line; 2 the file could not be judged.

@@ -9,7 +9,7 @@ struct DbSampleChanges: ParsableCommand {
         commandName: "sample-changes", abstract: "Writes the newest changes as they travel between nodes, to train a dictionary on.",
         discussion: """
             One file ACTOR_VERSION_N.bin for each chunk, for `zstd --train`; they hold rows of the database. An agent may have it open. A \
-            cluster trains its own dictionaries unless it is given one: docs/compression.md.
+            cluster trains its own dictionaries unless it is given one: docs/internals/compression.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

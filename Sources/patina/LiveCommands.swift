@@ -16,7 +16,7 @@ struct LiveRunCommand: ParsableCommand {
         discussion: """
             The agents talk through a relay that delays, loses and cuts their datagrams as the scenario says, and the same faults strike \
             at the same times as in a simulated run of the same seed. The run takes as long as the scenario. It measures how exact \
-            the relay was, and is unusable when the machine was so late that the answer may be another. docs/live.md says when, and \
+            the relay was, and is unusable when the machine was so late that the answer may be another. docs/guides/live-runs.md says when, and \
             what is the same as in a simulation and what is not.
 
             Exit codes: 0 all checks that were judged hold; 1 a check failed; 2 the scenario cannot be run, or the machine could not \

@@ -13,7 +13,7 @@ struct Patina: ParsableCommand {
 
             Global options may stand before or after the command. What they leave open is taken from the configuration file.
 
-            This is Patina \(Version.current). Called as corrosion, by a link, it prints what Corrosion prints: docs/command-line.md.
+            This is Patina \(Version.current). Called as corrosion, by a link, it prints what Corrosion prints: docs/reference/command-line.md.
 
             Exit codes: 0 success; 1 the command failed, or a check of a simulation did; 2 the arguments, or the scenario, made no sense.
             """,

@@ -6,7 +6,7 @@ import PatinaJSON
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quarantine", abstract: "Lists and retries the versions and templates that have crashed the agent.",
-        discussion: "Asks the agent on its admin socket, so it must run on this host. docs/quarantine.md says more.",
+        discussion: "Asks the agent on its admin socket, so it must run on this host. docs/internals/quarantine.md says more.",
         subcommands: [QuarantineListCommand.self, QuarantineRetryCommand.self])
 }
 

@@ -17,7 +17,7 @@ struct SchemaCheckCommand: ParsableCommand {
             db.schema_paths of the configuration names. Needs no agent and no database, and changes nothing.
 
             What is accepted is a line for each table, with what its parts mean when other nodes write too. What is refused is a line with \
-            file, line and reason for each fault, and the whole definition that is accepted instead. docs/schema.md explains the rules.
+            file, line and reason for each fault, and the whole definition that is accepted instead. docs/guides/schemas.md explains the rules.
 
             Exit codes: 0 everything is accepted; 1 something is refused, or a file cannot be read.
             """)

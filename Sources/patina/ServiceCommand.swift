@@ -17,7 +17,7 @@ struct ServiceRegister: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "register",
         abstract: "Registers a service of this host, or takes it in the place of the one with its id, checks included.",
-        discussion: "The agent on this host keeps it, checks it, and tells all other hosts. docs/consul.md says more.")
+        discussion: "The agent on this host keeps it, checks it, and tells all other hosts. docs/guides/service-discovery.md says more.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -11,7 +11,7 @@ struct StatusCommand: ParsableCommand {
             "disk" the room that its database has left.
 
             The text is for people, and may change. --json prints what GET /v1/cluster answers, with tables, subscriptions, audits and \
-            certificates: docs/status.md.
+            certificates: docs/guides/cluster-status.md.
 
             Asks the agent on its admin socket, so it must run on this host. Any host knows of all.
 

@@ -6,7 +6,7 @@ import PatinaJSON
 struct TableCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "table", abstract: "Stops the spread of a table's changes in the whole cluster, and lets it go on.",
-        discussion: "Asks the agent on its admin socket, so it must run on this host. Any host will do. docs/pausing.md says more.",
+        discussion: "Asks the agent on its admin socket, so it must run on this host. Any host will do. docs/guides/pause-a-table.md says more.",
         subcommands: [TablePauseCommand.self, TableResumeCommand.self, TableListCommand.self])
 }
 

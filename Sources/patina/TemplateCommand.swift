@@ -13,7 +13,7 @@ struct TemplateCommand: ParsableCommand {
         discussion: """
             Each template is SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND. The destination is replaced at once and keeps its mode, \
             owner and access lists. The command runs after each change of it, without a shell; when it fails it is tried again. What a \
-            template can do is in docs/templates.md.
+            template can do is in docs/guides/templates.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

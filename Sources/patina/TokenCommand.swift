@@ -8,7 +8,7 @@ struct TokenCommand: ParsableCommand {
         commandName: "token", abstract: "Makes, lists and revokes named tokens, which say who may read, write and follow which tables.",
         discussion: """
             They are kept in the file that api.tokens_file names, without their secrets. The agent of this host takes a change at once. \
-            For other hosts copy the file there, and run `patina reload`. docs/tokens.md says more.
+            For other hosts copy the file there, and run `patina reload`. docs/guides/security.md says more.
             """,
         subcommands: [TokenCreateCommand.self, TokenListCommand.self, TokenRevokeCommand.self])
 }

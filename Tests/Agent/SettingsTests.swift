@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct SettingsTests {
     private static let documentation = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appending(path: "docs/configuration.md")
+        .deletingLastPathComponent().appending(path: "docs/reference/configuration.md")
 
     @Test("the documentation's tables are the code's", arguments: Settings.sections.map(\.name))
     func tables(name: String) throws {

@@ -1,4 +1,4 @@
-// Goal: what the client says of a write is true, for every row of docs/failures.md; reads and streams outlast what passes.
+// Goal: what the client says of a write is true, for every row of docs/reference/errors.md; reads and streams outlast what passes.
 // Method: a real agent in this process behind a proxy that loses, replaces and withholds answers; its table tells what happened.
 
 import Foundation
@@ -54,7 +54,7 @@ struct FailureTests {
 
     @Test("failures: every row of the manual's table is so")
     func table() async throws {
-        let page = URL(fileURLWithPath: #filePath).appending(path: "../../../docs/failures.md").standardized
+        let page = URL(fileURLWithPath: #filePath).appending(path: "../../../docs/reference/errors.md").standardized
         let rows = try String(contentsOf: page, encoding: .utf8).split(separator: "\n").filter { $0.hasPrefix("| `") }
             .map { $0.split(separator: "|").map { $0.trimmingCharacters(in: [" ", "`"]) } }
         #expect(Set(rows.map { $0[0] }) == Set(Self.plays.keys))

@@ -102,7 +102,7 @@ private struct TwoBackends: Restricting {
     @Test("named tokens: a route that does not say what it needs is for those that administer, and the manual has all others")
     func declared() throws {
         #expect(Route("/new", .harmless, lane: .status).need == .administer)
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/tokens.md")
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/guides/security.md")
         let rows = try String(contentsOf: page.standardized, encoding: .utf8).split(separator: "\n").map { $0.replacing("`", with: " ") }
         for route in Route.all where route.need != .administer {
             #expect(rows.contains { $0.hasPrefix("| \(route.need.rawValue) |") && $0.contains(" \(route.path) ") }, "\(route.path)")

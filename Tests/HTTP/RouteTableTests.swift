@@ -10,14 +10,14 @@ import Testing
 @Suite struct RouteTableTests {
     @Test("routes: the documentation has their table")
     func table() throws {
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/http-api.md")
         let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(Route.table)
         #expect(isThere, "write this:\n\(Route.table)")
     }
 
     @Test("measures: the documentation has their table, and no name stands twice")
     func measures() throws {
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/http-api.md")
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/http-api.md")
         let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(AgentMeasure.table)
         #expect(isThere, "write this:\n\(AgentMeasure.table)")
         let names = AgentMeasure.members(AgentMeasure.status, of: AgentStatus(actor: ActorID(high: 1, low: 1))).map(\.key)

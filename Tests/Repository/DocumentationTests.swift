@@ -47,7 +47,7 @@ import Testing
 
     @Test("repository: the manual of the Swift client begins with a program that is built")
     func swiftClient() throws {
-        let manual = try #require(Tree.file("docs/swift-client.md")).text
+        let manual = try #require(Tree.file("docs/reference/swift-client.md")).text
         let program = try #require(Tree.file("Tests/Client/Example/main.swift")).text
         #expect(manual.hasPrefix("# Patina for Swift\n\n```swift\n\(program)```\n"))
     }

@@ -24,7 +24,7 @@ enum TemplateExamples {
 @Suite struct TemplateExamplesTests {
     @Test("repository: every template in the documents keeps text of rows text")
     func examples() throws {
-        let manual = try #require(Tree.file("docs/templates.md"))
+        let manual = try #require(Tree.file("docs/guides/templates.md"))
         #expect(manual.text.contains("<%= server.address %>"))
         #expect(DocumentationTests.everyDocument.flatMap(TemplateExamples.check) == [])
     }

@@ -45,7 +45,7 @@ import Testing
         #expect(report.checks.filter { !$0.valid }.map(\.name) == declared, "\(report.failures)")
         #expect(report.checks.allSatisfy { $0.isJudged })
         #expect(try Scenario.parse(scenario.canonical, file: path).hash == scenario.hash)
-        #expect(try FileAccess.read(ScenarioLibrary.root + "../docs/mistakes.md").contains("mistakes/\(name).toml"))
+        #expect(try FileAccess.read(ScenarioLibrary.root + "../docs/guides/application-design.md").contains("mistakes/\(name).toml"))
     }
 
     @Test(

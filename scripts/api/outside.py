@@ -23,9 +23,9 @@ class Program(NamedTuple):
 
 
 PROGRAMS = [
-    Program("notes", "PatinaClient", "docs/swift-client.md", None),
-    Program("simulate", "PatinaSim", "docs/libraries.md", "seed 3 holds"),
-    Program("join", "PatinaProtocol", "docs/libraries.md", "bytes to 10.0.0.2:4001"),
+    Program("notes", "PatinaClient", "docs/reference/swift-client.md", None),
+    Program("simulate", "PatinaSim", "docs/reference/swift-libraries.md", "seed 3 holds"),
+    Program("join", "PatinaProtocol", "docs/reference/swift-libraries.md", "bytes to 10.0.0.2:4001"),
 ]
 MANIFEST = """// swift-tools-version: 6.2
 import PackageDescription

@@ -1,4 +1,4 @@
-"""Everything that docs/compatibility.md says of Patina holds: each of its rows has a check here, and each check a row."""
+"""Everything that docs/reference/compatibility.md says of Patina holds: each of its rows has a check here, and each check a row."""
 
 import contextlib
 import itertools
@@ -17,7 +17,7 @@ from expectations import Cluster, admin, ask, command, configured, ends, follow,
 from harness import Failure, check, check_equal, run, wait_until
 
 STATES = ("the same", "better", "not yet")
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/compatibility.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/reference/compatibility.md"
 NOBODY = "11111111-2222-4333-8444-555555555555"
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
 # What Corrosion's SQLite has, with a call and its value. `newer_sql` has many more.

@@ -1,4 +1,4 @@
-"""Databases of Corrosion are taken over, each host's by itself, and the commands of docs/migrating.md do what it says."""
+"""Databases of Corrosion are taken over, each host's by itself, and the commands of docs/guides/migrate-from-corrosion.md do what it says."""
 
 import contextlib
 import http.client
@@ -80,7 +80,7 @@ def stop_and_check(hosts: list[Agent]) -> None:
 
 def follow_guide(workspace: Workspace, hosts: list[Agent], heading: str, block: int = 0) -> list[str]:
     """Runs a block of the guide at each host, with its paths. Starts an agent where the guide starts a `corrosion` that is Patina."""
-    section = (workspace.root / "docs/migrating.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = (workspace.root / "docs/guides/migrate-from-corrosion.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     printed = []
     for host in hosts:
         program = host.directory / "corrosion"
@@ -206,7 +206,7 @@ def test_command(workspace: Workspace) -> None:
     check_equal(tables, [("flags", 3, 1), ("routes", 4, 2), ("services", 9, 2)], "tables")
     check(files_in(folder) == before and not host.database.exists(), "the dry run changes nothing")
 
-    guide = re.search(r"^patina --config /etc/patina/config.toml (.*)$", (workspace.root / "docs/migrating.md").read_text(), re.MULTILINE)
+    guide = re.search(r"^patina --config /etc/patina/config.toml (.*)$", (workspace.root / "docs/guides/migrate-from-corrosion.md").read_text(), re.MULTILINE)
     check("imported" in host.cli(*guide[1].replace("/var/lib/corrosion/state.db", str(source)).split()).stdout, "it is imported")
     check(files_in(folder) == before, "the import leaves the original")
     check("there is a database already" in host.cli("import", "corrosion", source, expect=1).stderr, "nothing is replaced")

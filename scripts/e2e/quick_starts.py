@@ -20,9 +20,9 @@ def commands(workspace, document, having):
 
 
 def test_http_api(workspace):
-    """docs/http-api.md: a note is written and read, and the node is healthy."""
+    """docs/reference/http-api.md: a note is written and read, and the node is healthy."""
     (agent,) = workspace.cluster(1, schema="CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT);")
-    found = commands(workspace, "docs/http-api.md", "localhost:8080")
+    found = commands(workspace, "docs/reference/http-api.md", "localhost:8080")
     check_equal(len(found), 3, "commands")
     answers = [run(["bash", "-c", line.replace("localhost:8080", f"127.0.0.1:{agent.api_port}")]).stdout for line in found]
     for answer, words in zip(answers, ('"rows_affected":1', '"hello"', '"members":1'), strict=True):

@@ -41,9 +41,9 @@ def counted(port: int) -> Scrape:
 
 
 def as_listed(name: str) -> Callable[[Cluster], None]:
-    """An agent has the metric, with Corrosion's type and labels, unless docs/compatibility.md says "not yet": then it has not."""
+    """An agent has the metric, with Corrosion's type and labels, unless docs/reference/compatibility.md says "not yet": then it has not."""
     def verify(cluster: Cluster) -> None:
-        page = (HERE.parents[1] / "docs/compatibility.md").read_text()
+        page = (HERE.parents[1] / "docs/reference/compatibility.md").read_text()
         (state,) = re.findall(rf"(?m)^\| [^|]*`{name}`[^|]* \| [^|]* \| (.*) \|$", page)
         found = counted(cluster.metrics_ports[0])
         if state.startswith("not yet"):

@@ -19,7 +19,7 @@ import recorded
 from browser import Page
 from harness import Agent, check, check_equal, free_ports, run, wait_until
 
-# What Consul answers otherwise, and why (docs/compatibility.md). Everything else is as recorded.
+# What Consul answers otherwise, and why (docs/reference/compatibility.md). Everything else is as recorded.
 DIFFERENCES = {
     "no table has weights, tagged addresses, and ids of hosts that are no members": {
         "fancy-weights", "fancy-tagged-addresses", "fancy-nodes", "fancy-escapes", "dns-fancy-weights"},
@@ -142,7 +142,7 @@ recursor_timeout_ms = 300
 
 
 def test_recorded_differences(workspace):
-    """What services and tables here cannot say: just those recorded answers differ of which docs/compatibility.md tells."""
+    """What services and tables here cannot say: just those recorded answers differ of which docs/reference/compatibility.md tells."""
     found, known = {}, set().union(*DIFFERENCES.values())
     for setup in ("fancy", "empty", "local", "tokens"):
         agent = Finder(workspace, "hub").start().find()

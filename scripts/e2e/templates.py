@@ -1,4 +1,4 @@
-"""Files that are rendered from templates: the tutorial of docs/templates.md with a real nginx, and what goes wrong."""
+"""Files that are rendered from templates: the tutorial of docs/guides/templates.md with a real nginx, and what goes wrong."""
 
 import contextlib
 import html.parser
@@ -18,7 +18,7 @@ import urllib.request
 from harness import Agent, check, check_equal, free_ports, run, wait_until
 from nginx import Nginx
 
-DOCUMENT = "docs/templates.md"
+DOCUMENT = "docs/guides/templates.md"
 
 
 def block(workspace, having):
@@ -102,7 +102,7 @@ class Site:
 
 
 def test_tutorial(workspace):
-    """docs/templates.md: an instance that is announced on another node gets requests; when its host dies, they go elsewhere."""
+    """docs/guides/templates.md: an instance that is announced on another node gets requests; when its host dies, they go elsewhere."""
     site = Site(workspace)
     with contextlib.closing(site):
         site.begin()
@@ -128,7 +128,7 @@ def test_tutorial(workspace):
 
 
 def test_examples(workspace):
-    """The other example of docs/templates.md gives what it looks like."""
+    """The other example of docs/guides/templates.md gives what it looks like."""
     agent = Agent(workspace, "one")
     source, destination = workspace.directory / "ports.rhai", workspace.directory / "ports"
     source.write_text(block(workspace, "listen_"))

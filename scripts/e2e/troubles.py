@@ -290,7 +290,7 @@ def test_the_rules(workspace: Workspace) -> None:
     folder = workspace.root / "packaging/monitoring"
     run(["promtool", "test", "rules", "alerts.test.yml"], cwd=folder)
     rules, cases = (folder / "alerts.yml").read_text(), (folder / "alerts.test.yml").read_text()
-    manual = (workspace.root / "docs/troubles.md").read_text()
+    manual = (workspace.root / "docs/guides/troubleshooting.md").read_text()
     headings = [re.sub(r"[^\w-]", "", line.lower().replace(" ", "-")) for line in re.findall(r"(?m)^## (.+)", manual)]
     found = re.findall(r"(?s)- alert: (\w+).+?for: (\d+)m.+?runbook_url: \S+#(\S+)", rules)
     check_equal(len(found), rules.count("- alert:"), "rules with a time and a link")

@@ -1,9 +1,9 @@
-"""The files and commands of docs/testing.md, as they stand there."""
+"""The files and commands of docs/guides/test-an-application.md, as they stand there."""
 
 import pathlib
 import re
 
-PAGE = "docs/testing.md"
+PAGE = "docs/guides/test-an-application.md"
 
 
 def blocks(root: pathlib.Path) -> list[tuple[str, str]]:

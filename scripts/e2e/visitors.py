@@ -62,13 +62,13 @@ def test_pages(workspace: Workspace) -> None:
 
 
 def test_proxies(workspace: Workspace) -> None:
-    """The proxies of docs/http-api.md: nginx as it comes, and one that passes its name on once the configuration has it."""
+    """The proxies of docs/reference/http-api.md: nginx as it comes, and one that passes its name on once the configuration has it."""
     agent = Finder(workspace, "hub")
     text = agent.configuration.read_text()
     agent.configuration.write_text(
         text.replace("[api]", '[api]\nallowed_hosts = ["db.example.com"]\nallowed_origins = ["https://reader.example"]', 1))
     agent.start()
-    document = (workspace.root / "docs/http-api.md").read_text()
+    document = (workspace.root / "docs/reference/http-api.md").read_text()
     block = next(text for text in re.findall(r"```nginx\n(.*?)```", document, re.DOTALL) if "$http_host" in text)
     block = block.replace("127.0.0.1:8080", f"127.0.0.1:{agent.api_port}")
     plain, passing = free_ports(2)

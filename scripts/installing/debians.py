@@ -1,4 +1,4 @@
-"""The Debian packages, from the installation to the purge, on hosts that systemd runs. The commands are those of docs/installing.md."""
+"""The Debian packages, from the installation to the purge, on hosts that systemd runs. The commands are those of docs/guides/install.md."""
 
 import contextlib
 import dataclasses

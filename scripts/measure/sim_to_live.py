@@ -2,7 +2,7 @@
 """How far the simulator is from real agents: KS distances of the propagation latency, beside what noise alone does.
 
 Runs the scenario on agents, twice with each seed, and in the simulator with the same seeds, as it is written and with two times of a simulated
-machine that were measured on real agents on the calibration scenario (docs/live.md), and prints sections for results/sim-to-live.md. With 2 seeds
+machine that were measured on real agents on the calibration scenario (docs/guides/live-runs.md), and prints sections for results/sim-to-live.md. With 2 seeds
 it takes 10 minutes; nothing else may run on the machine meanwhile.
 
 With --tails 10 it does something else: ten seeds twice on agents, each run beside the simulator and beside the other by the 99th percentile of

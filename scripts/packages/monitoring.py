@@ -3,7 +3,7 @@
 from files import File, Tree
 from system import ROOT
 
-SOURCES = ["packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json", "docs/troubles.md"]
+SOURCES = ["packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json", "docs/guides/troubleshooting.md"]
 
 
 def tree(folder: str) -> Tree:

@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaRuntime
 import PatinaStore
 
-/// What is asked about work that has crashed the agent (`docs/quarantine.md`).
+/// What is asked about work that has crashed the agent (`docs/internals/quarantine.md`).
 public enum QuarantineOrder: Hashable, Sendable {
     case list
     /// Retries the entry with this id, or all entries.

@@ -4,7 +4,7 @@ import PatinaProtocol
 import PatinaStore
 import PatinaTOML
 
-/// What is asked about the spread of tables (`docs/pausing.md`).
+/// What is asked about the spread of tables (`docs/guides/pause-a-table.md`).
 public enum TableOrder: Hashable, Sendable {
     case list
     /// The answer waits for other members to confirm it, at most so many seconds of `waitLimits`.

@@ -221,7 +221,7 @@ public struct AgentConfiguration: Sendable {
         public init() {}
     }
 
-    /// `--record`: everything that the node handles and wants; see docs/event-log.md.
+    /// `--record`: everything that the node handles and wants; see docs/reference/event-log.md.
     public struct Recording: Hashable, Sendable {
         public var directory: String
         /// The program and its version, for people who read the log.

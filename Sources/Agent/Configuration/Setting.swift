@@ -1,5 +1,5 @@
 /// A key of the configuration file, declared once: how it is read, the spellings that are understood, the tables of
-/// `docs/configuration.md` and what `patina config sample` prints come from here. A new key is one entry in `Settings`.
+/// `docs/reference/configuration.md` and what `patina config sample` prints come from here. A new key is one entry in `Settings`.
 public struct Setting: Sendable {
     /// Takes the value of the key over, if the reader has one.
     typealias Reading = @Sendable (ConfigurationReader, String, inout AgentConfiguration) throws(ConfigurationError) -> Void
@@ -52,7 +52,7 @@ public struct Setting: Sendable {
 }
 
 extension Settings {
-    /// The table of `docs/configuration.md` for a section.
+    /// The table of `docs/reference/configuration.md` for a section.
     static func table(_ section: Section) -> String {
         (["| key | default | meaning |", "|---|---|---|"] + section.settings.map { $0.row(in: section.name) }).joined(separator: "\n")
             + "\n"

@@ -1,7 +1,7 @@
 import PatinaAccess
 
-/// A measurement for Prometheus, declared once: the answer to a scrape and the tables of `docs/monitoring.md` follow from it. A new one is
-/// an entry of `ours`, or an `AgentMeasure`, each of which becomes one.
+/// A measurement for Prometheus, declared once: the answer to a scrape and the tables of `docs/guides/monitoring.md` follow from it. A new
+/// one is an entry of `ours`, or an `AgentMeasure`, each of which becomes one.
 struct PrometheusMetric: Sendable {
     enum Kind: String, Sendable { case gauge, counter, histogram, summary }
 
@@ -114,7 +114,7 @@ extension PrometheusMetric {
         return buckets + [Series(is: histogram.seconds).named("_sum"), Series(is: count).named("_count")]
     }
 
-    /// A table of `docs/monitoring.md`.
+    /// A table of `docs/guides/monitoring.md`.
     static func table(_ metrics: [PrometheusMetric]) -> String {
         let rows = metrics.map { metric in
             let names = ([metric.name] + metric.aliases).map { "`\($0)`" }.joined(separator: ", ")

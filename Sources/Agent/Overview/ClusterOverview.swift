@@ -3,8 +3,8 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The cluster as one node sees it at one moment: what `GET /v1/cluster`, its page and `patina status` show. `docs/status.md` has its
-/// fields.
+/// The cluster as one node sees it at one moment: what `GET /v1/cluster`, its page and `patina status` show.
+/// `docs/guides/cluster-status.md` has its fields.
 struct ClusterOverview: Sendable {
     enum Limits {
         /// The largest tables, and the dearest subscriptions, that are named; all are counted.

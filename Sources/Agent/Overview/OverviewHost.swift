@@ -68,7 +68,7 @@ struct OverviewHost: Sendable {
             .sorted { $0.key < $1.key }.map(\.host)
     }
 
-    /// One of `hosts` in `docs/status.md`. Programs read the first eight fields by their place, in CSV.
+    /// One of `hosts` in `docs/guides/cluster-status.md`. Programs read the first eight fields by their place, in CSV.
     var json: JSONValue {
         let condition = report.condition
         let build = condition?.build ?? ""

@@ -2,7 +2,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaWeb
 
-/// Sends a transaction until it is known what became of it. `docs/failures.md` has every way in which that can end.
+/// Sends a transaction until it is known what became of it. `docs/reference/errors.md` has every way in which that can end.
 extension AgentClient {
     func transact(_ statements: [Statement], _ options: ExecuteOptions) async throws(AgentClientError) -> TransactionReply {
         let ownKey = options.idempotencyKey

@@ -3,8 +3,8 @@
 enum ConsulAbsence {
     /// Below `/v1/`, with what is to be said. What ends in no slash is one route.
     private static let parts: [(path: String, reason: String)] = [
-        ("kv/", "Patina has no keys. Programs can keep what they share in tables: see docs/http-api.md"),
-        ("txn", "Patina has no keys, and so no transactions of them. Its tables have: see docs/http-api.md"),
+        ("kv/", "Patina has no keys. Programs can keep what they share in tables: see docs/reference/http-api.md"),
+        ("txn", "Patina has no keys, and so no transactions of them. Its tables have: see docs/reference/http-api.md"),
         ("session/", "Patina has no sessions and no locks"), ("query", "Patina has no prepared queries"),
         ("query/", "Patina has no prepared queries"),
         ("event/", "Patina has no events"), ("acl/", accessRules), ("agent/token/", accessRules),
@@ -15,7 +15,7 @@ enum ConsulAbsence {
         ("agent/join/", agent), ("agent/force-leave/", agent), ("agent/leave", agent), ("agent/reload", agent), ("agent/metrics", agent),
         ("agent/metrics/", agent), ("agent/monitor", agent), ("agent/host", agent), ("agent/version", agent), ("internal/", servers),
     ]
-    private static let accessRules = "Patina has no rules of access here: `patina token create` makes tokens, see docs/tokens.md"
+    private static let accessRules = "Patina has no rules of access here: `patina token create` makes tokens, see docs/guides/security.md"
     private static let mesh = "Patina has no service mesh"
     private static let servers = "Patina has no servers to operate: every host is alike"
     private static let agent = "Patina's agents are looked after with the command patina, not over this API"

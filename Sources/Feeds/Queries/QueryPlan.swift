@@ -5,7 +5,8 @@ import PatinaStore
 /// differ in parameters alone.
 ///
 /// A result is cut into partitions by the primary key of the first table, where each of its rows is made of one row of each table. A change
-/// then costs as much as the partitions that it touches. Any other result is one partition. `docs/subscriptions.md` has the reasons.
+/// then costs as much as the partitions that it touches. Any other result is one partition. `docs/internals/subscriptions.md` has the
+/// reasons.
 final class QueryPlan {
     /// Finds the partitions that changed rows of one table, where it stands in FROM, may touch.
     struct Step {

@@ -1,4 +1,4 @@
-/// Questions and answers of audits in frames and logs; `docs/wire-format.md`, "Sync".
+/// Questions and answers of audits in frames and logs; `docs/reference/wire-format.md`, "Sync".
 extension ByteWriter {
     mutating func write(_ task: AuditTask) {
         switch task {

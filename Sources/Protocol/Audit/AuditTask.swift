@@ -1,4 +1,4 @@
-/// What an audit asks of a store: its own, or that of a peer (`docs/audits.md`).
+/// What an audit asks of a store: its own, or that of a peer (`docs/internals/audits.md`).
 package enum AuditTask: Hashable, Sendable {
     /// The next rows behind a place. The answer is a `survey`, or nothing when there is no further table.
     case survey(after: AuditPlace)

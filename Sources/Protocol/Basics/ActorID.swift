@@ -1,7 +1,7 @@
 /// The identity of a node's database: 16 random bytes, chosen when the database is created and never changed.
 ///
 /// Ordered as unsigned bytes, because the merge rule breaks ties by comparing site ids with `memcmp`
-/// (cr-sqlite's rule; see `docs/merging.md`).
+/// (cr-sqlite's rule; see `docs/internals/merging.md`).
 public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
     /// The first eight bytes, big endian.
     public let high: UInt64

@@ -6,7 +6,7 @@ public struct MalformedInput: Error, Hashable, Sendable, CustomStringConvertible
     public var description: String { reason }
 }
 
-/// Reads the primitive encodings of `docs/wire-format.md`. Never reads past the end and never traps, whatever the bytes.
+/// Reads the primitive encodings of `docs/reference/wire-format.md`. Never reads past the end and never traps, whatever the bytes.
 public struct ByteReader: Sendable {
     private let bytes: ArraySlice<UInt8>
     private var position: Int

@@ -1,4 +1,4 @@
-/// Appends the primitive encodings of `docs/wire-format.md` to a byte array.
+/// Appends the primitive encodings of `docs/reference/wire-format.md` to a byte array.
 public struct ByteWriter: Sendable {
     public private(set) var bytes: [UInt8]
 

@@ -1,4 +1,4 @@
-/// The regional trees: `docs/broadcast.md`.
+/// The regional trees: `docs/internals/broadcast.md`.
 ///
 /// The origin sends a chunk to a gateway in every region at once, so that it crosses the world on one link. A gateway cuts its region into
 /// spans and hands each to one of its members, who does the same. For the second tree the origin hands the whole world to a neighbour.

@@ -48,7 +48,8 @@ public struct BroadcastConfiguration: Hashable, Sendable {
     }
 
     public enum Shape: UInt8, Hashable, Sendable, CaseIterable {
-        /// To every region at once, then within each: `docs/broadcast.md`. As `ring` in a small cluster, and toward former builds.
+        /// To every region at once, then within each: `docs/internals/broadcast.md`. As `ring` in a small cluster, and toward former
+        /// builds.
         case regions
         /// Payload down one tree for each origin that knows nothing of regions, announcements down a second one.
         case ring

@@ -1,4 +1,4 @@
-/// The records that a broadcast message is made of; `docs/wire-format.md`, "Broadcast".
+/// The records that a broadcast message is made of; `docs/reference/wire-format.md`, "Broadcast".
 enum BroadcastRecord {
     enum Kind: UInt8 {
         /// A chunk down the eager tree, or pushed at random.

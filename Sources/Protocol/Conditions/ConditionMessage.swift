@@ -58,7 +58,7 @@ struct ConditionItem: Hashable, Sendable {
     var size: Int { words.bytes.count + 56 }
 }
 
-/// What nodes say to each other of conditions (`docs/wire-format.md`).
+/// What nodes say to each other of conditions (`docs/reference/wire-format.md`).
 ///
 /// A kind of message beside those of `MessageKind`, because programs switch over these. It goes to members with the feature only.
 struct ConditionMessage: Hashable, Sendable {

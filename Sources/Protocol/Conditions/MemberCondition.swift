@@ -1,4 +1,4 @@
-/// How a member says that it is. Unlike its attributes this changes while it runs: `docs/wire-format.md`, "Conditions".
+/// How a member says that it is. Unlike its attributes this changes while it runs: `docs/reference/wire-format.md`, "Conditions".
 package struct MemberCondition: Hashable, Sendable {
     /// Something that an operator should look at.
     package struct Problem: Hashable, Sendable {

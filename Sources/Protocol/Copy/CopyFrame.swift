@@ -1,4 +1,5 @@
-/// What taker and giver say in a sync session; `docs/wire-format.md`, "Copies". Only members that say `MemberFeatures.copies` are asked.
+/// What taker and giver say in a sync session; `docs/reference/wire-format.md`, "Copies". Only members that say `MemberFeatures.copies` are
+/// asked.
 enum CopyFrame: Hashable, Sendable {
     private enum Kind: UInt8 {
         case ask = 1

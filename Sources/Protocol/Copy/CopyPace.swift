@@ -1,4 +1,4 @@
-/// How far a copy is made ahead of its taker, and what is kept of it (`docs/copies.md`).
+/// How far a copy is made ahead of its taker, and what is kept of it (`docs/internals/snapshot-transfer.md`).
 ///
 /// A copy that is made at once lies in a file, and commits wait while the system writes that to the disk. So one that has a single, fast
 /// taker is made *in step* with it: a window ahead, and forgotten behind, which fits in memory. That holds the snapshot for longer and lets

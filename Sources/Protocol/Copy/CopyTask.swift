@@ -3,7 +3,8 @@ extension MemberFeatures {
     package static let copies = MemberFeatures(rawValue: 1 << 5)
 }
 
-/// What giving or taking a copy asks of a store (`docs/copies.md`). A store keeps one copy that it has made, and one that it is given.
+/// What giving or taking a copy asks of a store (`docs/internals/snapshot-transfer.md`). A store keeps one copy that it has made, and one
+/// that it is given.
 ///
 /// Whatever goes wrong short of a broken storage is answered with `CopyResult.refused`.
 package enum CopyTask: Hashable, Sendable {

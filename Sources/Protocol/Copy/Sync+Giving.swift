@@ -38,7 +38,7 @@ struct CopyTransfer: Sendable {
     var isOver = false
 }
 
-/// The giver's side of a copy (`docs/copies.md`). Pieces are sent while the rest is made.
+/// The giver's side of a copy (`docs/internals/snapshot-transfer.md`). Pieces are sent while the rest is made.
 extension Sync {
     private var takers: Int { served.count(where: \.isOfCopy) }
 

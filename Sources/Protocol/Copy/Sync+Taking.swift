@@ -69,7 +69,7 @@ enum CopyPurpose: Hashable, Sendable {
     case dropMade
 }
 
-/// The taker's side of a copy (`docs/copies.md`).
+/// The taker's side of a copy (`docs/internals/snapshot-transfer.md`).
 ///
 /// Nobody knows the bytes of versions beforehand. So a session begins with versions as always, and only one that has brought
 /// `SyncConfiguration.copyBytes` and is not through thinks of a copy: small databases never meet any of this.

@@ -1,4 +1,4 @@
-/// Everything that went into a node and came out of it, as bytes: `docs/event-log.md`.
+/// Everything that went into a node and came out of it, as bytes: `docs/reference/event-log.md`.
 ///
 /// A node is a function of what it is made of and of the events that it is handed, so its log replays through the same `Node` to the
 /// same effects. The engine writes one log for each life of a node with `EventLogWriter`; `EventLogReader` reads it.

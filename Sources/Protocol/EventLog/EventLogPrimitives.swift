@@ -1,4 +1,4 @@
-/// What the parts of events and effects have in common in a log, beyond the encodings of `docs/wire-format.md`.
+/// What the parts of events and effects have in common in a log, beyond the encodings of `docs/reference/wire-format.md`.
 extension ByteWriter {
     mutating func writeInteger(_ value: Int) { writeSignedVarint(Int64(value)) }
 

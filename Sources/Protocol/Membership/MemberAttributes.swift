@@ -1,7 +1,7 @@
 /// What a member says about itself beside its address: its host's name, its region, and whatever later builds add.
 ///
 /// Fields by number, kept as the bytes that they travel as. Whoever does not know a number passes the field on as it came, so a new one
-/// needs no new wire version: see `docs/wire-format.md`. No fields at all means that nothing is known.
+/// needs no new wire version: see `docs/reference/wire-format.md`. No fields at all means that nothing is known.
 public struct MemberAttributes: Hashable, Sendable {
     /// Bytes that all fields of a member may have together. A part of the wire format: what is longer is ignored by everybody.
     public static let byteLimit = 256

@@ -1,4 +1,4 @@
-/// Things that some builds can do and others cannot, so that two that can do one may use it: `docs/wire-format.md`, "Attributes".
+/// Things that some builds can do and others cannot, so that two that can do one may use it: `docs/reference/wire-format.md`, "Attributes".
 public struct MemberFeatures: OptionSet, Hashable, Sendable {
     public let rawValue: UInt64
 

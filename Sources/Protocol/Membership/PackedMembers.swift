@@ -1,8 +1,8 @@
 /// Members that are alive, in about as many bits as tell them apart: about 17 bytes each, where a claim has 28.
 ///
 /// Column by column, and of each column only the bits in which the members differ. The actors ascend, so their first bits are told as a
-/// count of steps (Elias, "Efficient Storage and Retrieval by Content and Address of Static Files", 1974). `docs/wire-format.md` has the
-/// layout.
+/// count of steps (Elias, "Efficient Storage and Retrieval by Content and Address of Static Files", 1974). `docs/reference/wire-format.md`
+/// has the layout.
 struct PackedMembers: Hashable, Sendable {
     /// Members in one packet. A part of the wire format: members that hardly differ take two bits, so the bytes bound nothing.
     static let countLimit = 4_096

@@ -1,4 +1,5 @@
-/// Tells a node whose address is another one's, where it is: nobody reaches it at the address that it tells (`docs/wire-format.md`).
+/// Tells a node whose address is another one's, where it is: nobody reaches it at the address that it tells
+/// (`docs/reference/wire-format.md`).
 ///
 /// A kind of message beside those of `MessageKind`, because programs switch over these. Earlier builds skip it.
 struct AddressNotice: Hashable, Sendable {

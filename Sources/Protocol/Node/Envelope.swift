@@ -1,7 +1,7 @@
 /// What stands before everything that crosses the network: wire version, cluster, kind. Four bytes.
 ///
 /// A datagram and a message carry one envelope and one body. A session carries one envelope at the start of each
-/// direction, then frames. `docs/wire-format.md` has the rules; membership's machine never sees an envelope.
+/// direction, then frames. `docs/reference/wire-format.md` has the rules; membership's machine never sees an envelope.
 public struct Envelope: Hashable, Sendable {
     /// The only wire version that this build writes and reads. It changes when a reader of the old format could
     /// misread the new one; new fields and kinds do not change it.

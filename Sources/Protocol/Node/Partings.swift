@@ -1,4 +1,4 @@
-/// What a node does about a process that runs, or ran, on a copy of its database (`docs/version-numbers.md`, "Twins").
+/// What a node does about a process that runs, or ran, on a copy of its database (`docs/internals/version-numbers.md`, "Twins").
 package struct Parting: Hashable, Sendable {
     package enum Step: Hashable, Sendable {
         /// The other one was started earlier: this database takes a new identity, for which its process starts anew.

@@ -1,4 +1,4 @@
-/// The body of a chunk as bytes: `docs/wire-format.md`.
+/// The body of a chunk as bytes: `docs/reference/wire-format.md`.
 public enum ChangesetCodec {
     /// The first byte of a body. A reader that does not know it refuses the body.
     public static let format: UInt8 = 1

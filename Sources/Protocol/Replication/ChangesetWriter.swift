@@ -1,4 +1,4 @@
-/// Builds the body of a chunk row by row (`docs/wire-format.md`), from values that are encoded already.
+/// Builds the body of a chunk row by row (`docs/reference/wire-format.md`), from values that are encoded already.
 public struct ChangesetWriter: Sendable {
     /// The description of a table: its name, and so far its columns, as they travel.
     private struct Description {

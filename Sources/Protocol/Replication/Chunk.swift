@@ -21,7 +21,7 @@ public struct Chunk: Hashable, Sendable {
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8]) { self.init(id: id, timestamp: timestamp, body: body, ties: .none) }
 }
 
-/// What the rows of a chunk have to do with other versions: `docs/merging.md`, "Catching up".
+/// What the rows of a chunk have to do with other versions: `docs/internals/merging.md`, "Catching up".
 public enum ChunkTies: UInt8, Hashable, Sendable {
     /// Nothing: rows that the version inserted, and that nobody has changed since.
     case none = 0

@@ -1,4 +1,4 @@
-/// How chunks and their names stand in messages and frames; `docs/wire-format.md`, "Chunks".
+/// How chunks and their names stand in messages and frames; `docs/reference/wire-format.md`, "Chunks".
 extension ByteWriter {
     /// A chunk's name without its actor: version, first sequence number, how many follow it in the chunk, and how many
     /// follow the chunk in the version.

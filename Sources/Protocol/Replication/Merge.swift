@@ -86,7 +86,7 @@ public struct MergeDecision: Hashable, Sendable {
     public init() {}
 }
 
-/// The merge rule: a pure function of the local row and one incoming row. `docs/merging.md` explains it.
+/// The merge rule: a pure function of the local row and one incoming row. `docs/internals/merging.md` explains it.
 public enum Merge {
     /// - Parameters:
     ///   - local: what is known of the row; becomes what is known afterwards. `causalLength` 0 when nothing is.

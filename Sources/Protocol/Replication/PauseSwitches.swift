@@ -1,4 +1,4 @@
-/// The replicated table that says which tables are paused (`docs/pausing.md`).
+/// The replicated table that says which tables are paused (`docs/guides/pause-a-table.md`).
 ///
 /// Each pause is a row with a key of its own, and to resume is to delete those that one knows. So a pause holds whatever the node that
 /// throws it has missed: with one row for a table it would lose against an older resumption that has a greater column version.

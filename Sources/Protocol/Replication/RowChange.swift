@@ -1,6 +1,6 @@
 /// What one version did to one row: its causal length and the cells it wrote.
 ///
-/// Source: cr-sqlite's change rows, grouped by row. `docs/merging.md` has the rules.
+/// Source: cr-sqlite's change rows, grouped by row. `docs/internals/merging.md` has the rules.
 public struct RowChange: Hashable, Sendable {
     /// Index into `Changeset.tables`.
     public var table: Int

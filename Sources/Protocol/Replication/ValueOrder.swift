@@ -1,8 +1,8 @@
 /// The order of values that decides between concurrent writes of one cell with equal column versions: the greater value wins.
 ///
 /// By type first, INTEGER > REAL > TEXT > BLOB > NULL; numbers by size (0.0 equals -0.0), text and blobs byte by byte, the longer
-/// one greater when one is the beginning of the other. Source: cr-sqlite, see `docs/merging.md`. Values of different types are never
-/// equal: 5 and 5.0 differ.
+/// one greater when one is the beginning of the other. Source: cr-sqlite, see `docs/internals/merging.md`. Values of different types are
+/// never equal: 5 and 5.0 differ.
 public enum ValueOrdering: Hashable, Sendable {
     case less, equal, greater
 }

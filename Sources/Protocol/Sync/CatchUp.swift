@@ -3,7 +3,7 @@
 /// A peer leaves out what later versions have overwritten. What it sends of such a version is whole only together with those, and what it
 /// calls empty is so only where they are. So both wait here until all that the peer had has come, and go to the store in one transaction,
 /// together with whatever else is about rows that several versions wrote. If the peer is gone before that, what it had left out counts as
-/// never heard of, and others are asked for it: `docs/merging.md`, "Catching up".
+/// never heard of, and others are asked for it: `docs/internals/merging.md`, "Catching up".
 struct CatchUp: Sendable {
     private struct Part: Sendable {
         var chunk: Chunk

@@ -1,5 +1,5 @@
 /// A ledger summed up in a few cells, such that the difference of two sketches names the actors in which the ledgers differ, however many
-/// they have in common: `docs/wire-format.md`, "Sketches".
+/// they have in common: `docs/reference/wire-format.md`, "Sketches".
 ///
 /// Source: invertible Bloom lookup tables after Goodrich and Mitzenmacher, 2011, and Eppstein et al., 2011. We deviate in the cells: they
 /// hold the sum of digests, and the sum of digests times keys. So a change of the ledger is one addition in each row, and an actor of which

@@ -36,7 +36,7 @@ public struct SyncConfiguration: Hashable, Sendable {
     /// Bytes at which a peer's state is cut into frames.
     public var stateFrameBytes = 64 * 1_024
     /// Bytes of versions that a session must have brought, and must have before it, for a copy of the database to be thought of
-    /// (`docs/copies.md`). Zero: this node neither takes nor gives copies. Counts only in the engines of this package.
+    /// (`docs/internals/snapshot-transfer.md`). Zero: this node neither takes nor gives copies. Counts only in the engines of this package.
     public var copyBytes = 8 * 1_024 * 1_024
 
     public init() {}

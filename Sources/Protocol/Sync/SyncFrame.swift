@@ -1,4 +1,4 @@
-/// What the two sides of a session say to each other; `docs/wire-format.md`, "Sync".
+/// What the two sides of a session say to each other; `docs/reference/wire-format.md`, "Sync".
 enum SyncFrame {
     enum Kind: UInt8 {
         case greeting = 1

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Compressed messages and sessions as bytes: `docs/compression.md`, "On the wire".
+/// Compressed messages and sessions as bytes: `docs/internals/compression.md`, "On the wire".
 struct CompressedFormat {
     /// Kinds of envelopes. They are the business of the driver: no node sees them.
     enum Kind: UInt8 {

@@ -1,4 +1,4 @@
-/// Every bound of compression, by name: `docs/compression.md`.
+/// Every bound of compression, by name: `docs/internals/compression.md`.
 enum CompressionLimits {
     /// Bytes that are compressed together. Less than the 128 KiB of a block of zstd, which newer releases cut in two when it is full.
     static let pieceBytes = 127 << 10

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// What two nodes say to each other about a dictionary: `docs/compression.md`, "On the wire".
+/// What two nodes say to each other about a dictionary: `docs/internals/compression.md`, "On the wire".
 struct DictionaryWord: Equatable {
     enum Kind: UInt8 {
         /// "I have this one, and would write with it."

@@ -1,8 +1,8 @@
 import Glibc
 import PatinaProtocol
 
-/// Takes UUIDs and other long runs of hexadecimal digits out of bytes, and puts them behind, two digits to a byte: `docs/compression.md`,
-/// "On the wire".
+/// Takes UUIDs and other long runs of hexadecimal digits out of bytes, and puts them behind, two digits to a byte:
+/// `docs/internals/compression.md`, "On the wire".
 ///
 /// Ids of tasks, containers and images are random, and much of what zstd leaves of a row. It has one code for digits and all other bytes,
 /// and must refer to the text before an id and to the text behind it separately. Without the id they are one text that it has seen.

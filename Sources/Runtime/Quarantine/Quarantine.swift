@@ -5,8 +5,8 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Keeps an agent's `QuarantineList` in a file beside the database, for any thread (`docs/quarantine.md`). No failure of its files stops
-/// the agent. A runtime that is given one handles the fatal signals of the whole process.
+/// Keeps an agent's `QuarantineList` in a file beside the database, for any thread (`docs/internals/quarantine.md`). No failure of its
+/// files stops the agent. A runtime that is given one handles the fatal signals of the whole process.
 package final class Quarantine: Sendable {
     /// How long work runs one unit at a time after a start or a retry, if such work has crashed lately.
     static let isolationPeriod = Duration.seconds(60)

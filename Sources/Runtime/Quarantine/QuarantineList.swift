@@ -1,7 +1,7 @@
 import PatinaStore
 
-/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/quarantine.md`). It has no clock
-/// and no files; times are milliseconds since 1970.
+/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/internals/quarantine.md`). It has no
+/// clock and no files; times are milliseconds since 1970.
 package struct QuarantineList: Hashable, Sendable {
     /// Quarantined versions and rows. One more stops all merges, because each of them has cost a restart.
     package static let limit = 32

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Where and how a node records what it handles (`docs/event-log.md`).
+/// Where and how a node records what it handles (`docs/reference/event-log.md`).
 public struct RecordingConfiguration: Hashable, Sendable {
     /// Made when it is missing. Each start of a node adds a file to it and touches no other.
     public var directory: String

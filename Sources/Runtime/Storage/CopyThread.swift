@@ -2,8 +2,8 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that makes and reads the copy which this node gives to others (`docs/copies.md`), so that neither the writer nor queries wait
-/// for that. It is there while there is a task or a copy.
+/// The thread that makes and reads the copy which this node gives to others (`docs/internals/snapshot-transfer.md`), so that neither the
+/// writer nor queries wait for that. It is there while there is a task or a copy.
 final class CopyThread: Sendable {
     private struct Job: Sendable {
         let task: CopyTask

@@ -19,7 +19,8 @@ public enum CatalogueTopic: Hashable, Sendable {
     case nothing
 }
 
-/// Which services run where, and how they are: the tables of `docs/consul.md` in memory, for doors that are asked many times a second.
+/// Which services run where, and how they are: the tables of `docs/guides/service-discovery.md` in memory, for doors that are asked many
+/// times a second.
 ///
 /// Everything may be called from any thread. `CatalogueFeed` keeps it up to date.
 public final class ServiceCatalogue: Sendable {

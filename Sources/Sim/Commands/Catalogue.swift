@@ -4,7 +4,7 @@ import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// What `patina sim faults` and `patina sim checks` print, from the code. The tables in `docs/scenarios.md` are the same, which a
+/// What `patina sim faults` and `patina sim checks` print, from the code. The tables in `docs/reference/scenarios.md` are the same, which a
 /// test verifies.
 public enum Catalogue {
     // MARK: Faults

@@ -2,7 +2,8 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// What `patina sim metrics` prints, and the tables of `docs/metrics.md` and `docs/live.md`, which tests compare with it.
+/// What `patina sim metrics` prints, and the tables of `docs/reference/simulation-metrics.md` and `docs/guides/live-runs.md`, which tests
+/// compare with it.
 extension Catalogue {
     /// Every number of a report, in its order: what a check may name. A table in Markdown.
     public static var metrics: String { table(of: ReportMetrics.all) }

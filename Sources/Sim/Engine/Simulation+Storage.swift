@@ -1,8 +1,9 @@
 import PatinaProtocol
 import PatinaStore
 
-/// What a node asks of its storage, and what the storage does by itself. Machines with disks run all that agents run (`docs/live.md`
-/// names the rest): reads go through a connection of their own, another one moves the log, and maintenance takes its turns.
+/// What a node asks of its storage, and what the storage does by itself. Machines with disks run all that agents run
+/// (`docs/guides/live-runs.md` names the rest): reads go through a connection of their own, another one moves the log, and maintenance
+/// takes its turns.
 extension Simulation {
     /// Storage work that a node asked for: writes wait for each other, reads do not.
     func startStore(_ operation: StoreOperation, _ token: StoreToken, at host: Host) {

@@ -2,9 +2,9 @@ import PatinaProtocol
 
 /// Datagrams, connections and messages.
 ///
-/// The model of the reliable transport, and what it leaves out, is in `docs/determinism.md`: a handshake of one round trip, losses as
-/// delay, waiting behind a cut until the idle timeout, loss of what was in flight when a process ends. No congestion window, no flow
-/// control.
+/// The model of the reliable transport, and what it leaves out, is in `docs/internals/determinism.md`: a handshake of one round trip,
+/// losses as delay, waiting behind a cut until the idle timeout, loss of what was in flight when a process ends. No congestion window, no
+/// flow control.
 extension Simulation {
     // MARK: Datagrams
 

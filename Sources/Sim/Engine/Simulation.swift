@@ -5,7 +5,7 @@ import PatinaSimScenario
 import PatinaStore
 
 /// One run of a scenario: a whole cluster in one thread and in virtual time. The same scenario and seed give the same run, event for
-/// event, in every process and build; `docs/determinism.md` says what that rests on.
+/// event, in every process and build; `docs/internals/determinism.md` says what that rests on.
 ///
 /// What every event touches is not checked for overlapping accesses while it runs: one thread has it, nothing calls back into it, and the
 /// checks took a twentieth of a run.

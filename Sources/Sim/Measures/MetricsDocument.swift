@@ -4,7 +4,7 @@ import PatinaProtocol
 /// What `metrics.json` holds: the numbers, distributions and series of one run, in one schema for every engine.
 ///
 /// The values come from the measurements and notices of the protocol core, so a simulated run and a live one count the same things.
-/// `docs/metrics.md` describes each field.
+/// `docs/reference/simulation-metrics.md` describes each field.
 public struct MetricsDocument: Hashable, Sendable {
     public static let formatVersion = 1
 

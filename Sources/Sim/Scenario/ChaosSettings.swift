@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaTOML
 
-/// `[chaos]`: the points in the code at which something legal and unlucky happens now and then. `docs/scenarios.md` lists them.
+/// `[chaos]`: the points in the code at which something legal and unlucky happens now and then. `docs/reference/scenarios.md` lists them.
 package struct ChaosSettings: Hashable, Sendable {
     /// Those that are on, in the order of the list.
     package var points: [ChaosPoint] = []

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// An experiment: a cluster, its network, what is written, what breaks, and what must hold. Read from a TOML file;
-/// `docs/scenarios.md` describes the format.
+/// `docs/reference/scenarios.md` describes the format.
 public struct Scenario: Hashable, Sendable {
     public var name: String
     /// What the experiment shows, in a sentence.

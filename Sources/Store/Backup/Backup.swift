@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaProtocol
 
-/// Backups of a database file, and databases from backups. `docs/backup.md` says what is promised.
+/// Backups of a database file, and databases from backups. `docs/guides/backup.md` says what is promised.
 public enum Backup {
     /// What `write` did.
     public struct Report: Hashable, Sendable {

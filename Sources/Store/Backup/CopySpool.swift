@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// A copy that is given or taken, as *blocks*: a length, a kind with its records, and a fingerprint of all blocks so far
-/// (`docs/copies.md`).
+/// (`docs/internals/snapshot-transfer.md`).
 final class CopySpool {
     enum Kind: UInt8 {
         case head = 1

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// A table out of sight that takes the rows and clocks of a copy while the rest is still on its way, and gives its pages to the replicated
-/// table in the end (`docs/copies.md`).
+/// table in the end (`docs/internals/snapshot-transfer.md`).
 ///
 /// It stores rows exactly as that one does, but has none of its indexes: keys come in any order, and each commit would write pages all
 /// over them. It is listed for clean-up from the start, so whichever build opens what a crash or a backup has of it clears it away.

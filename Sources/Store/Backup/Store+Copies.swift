@@ -9,7 +9,7 @@ struct StoreCopies {
     var source: CopySource?
 }
 
-/// Taking a copy of another node's database (`docs/copies.md`).
+/// Taking a copy of another node's database (`docs/internals/snapshot-transfer.md`).
 ///
 /// A copy is rows and clocks, not pages: they go into the tables that are here, under the numbers that are given out here, in
 /// transactions like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.

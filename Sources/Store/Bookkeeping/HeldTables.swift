@@ -1,4 +1,5 @@
-/// The tables of what nodes wrote and a table here does not show as it was written (`docs/merging.md`, "What a table does not take").
+/// The tables of what nodes wrote and a table here does not show as it was written (`docs/internals/merging.md`, "What a table does not
+/// take").
 enum HeldTables {
     /// - Parameter temporary: for the connection alone, where the database is of a layout that has none.
     static func definitions(temporary: Bool = false) -> [String] {

@@ -135,7 +135,7 @@ extension Store {
     var unfoldedLimit: Int { options.scale.unfoldedClocks }
 
     /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/storage-format.md`, "Clocks that are not folded yet").
+    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
     /// Happens by itself now and then; maintenance may do it when there is nothing else to do.
     public func foldClocks() throws(StoreError) {
         try checkUsable()

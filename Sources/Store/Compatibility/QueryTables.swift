@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The tables that programs written for Corrosion read, on a connection that reads (`docs/compatibility.md`).
+/// The tables that programs written for Corrosion read, on a connection that reads (`docs/reference/compatibility.md`).
 ///
 /// They exist on that connection only: the file has none of them, and nothing is worked out before somebody asks.
 final class QueryTables {

@@ -75,7 +75,7 @@ package enum AllowedSQL {
 
     private static func refusalText(_ name: String) -> String {
         "the function \(name)() is not allowed: "
-            + (refusedFunctions[name] ?? "it is not among those that clients may call, which docs/http-api.md names")
+            + (refusedFunctions[name] ?? "it is not among those that clients may call, which docs/reference/http-api.md names")
     }
 
     /// Why schema files may not have a CREATE TABLE or CREATE INDEX, for a function that it calls; nil when they may. SQLite asks nobody

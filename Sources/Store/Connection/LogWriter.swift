@@ -4,8 +4,8 @@ import CSQLite
 ///
 /// SQLite writes each page of a transaction in two calls, 24 bytes of frame header and the page. For a transaction of one row the
 /// system calls are more than half of the work. While it commits, they are put together until the last page of the transaction, whose frame
-/// header says that it is the last (`docs/storage-format.md`, "The log is written in one piece"). So nothing of a transaction that SQLite
-/// takes for committed is ever held back, and an error shows before SQLite counts the transaction as committed.
+/// header says that it is the last (`docs/reference/storage-format.md`, "The log is written in one piece"). So nothing of a transaction
+/// that SQLite takes for committed is ever held back, and an error shows before SQLite counts the transaction as committed.
 ///
 /// Pages for which the cache has no room come before that. They are written at once: when their transaction is taken back, nobody tells the
 /// log's file, and another program may write there next.

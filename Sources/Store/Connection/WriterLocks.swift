@@ -6,7 +6,7 @@ import CSQLite
 /// again, shared; then it takes the write lock. That makes six system calls with the two at the end, a fifth of the time of a small
 /// transaction, and two are enough. A read lock keeps checkpoints from moving newer frames than the reader sees, and writers from
 /// beginning the log anew; while the write lock is held, there are neither such frames nor such writers
-/// (`docs/storage-format.md`, "One lock for a transaction").
+/// (`docs/reference/storage-format.md`, "One lock for a transaction").
 ///
 /// Whenever SQLite asks for something else than is expected here, it gets the locks that it asks for.
 struct WriterLocks {

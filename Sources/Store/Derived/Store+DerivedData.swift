@@ -24,7 +24,7 @@ struct DerivedState {
     }
 }
 
-/// Keeps derived data (`DerivedData`) consistent with the code that runs. `docs/derived-data.md` describes the behaviour.
+/// Keeps derived data (`DerivedData`) consistent with the code that runs. `docs/internals/derived-data.md` describes the behaviour.
 extension Store {
     /// For the status. These sentences have no keys or values, because clients without rights to the table can read them.
     package var derivedDataProblems: [String] {

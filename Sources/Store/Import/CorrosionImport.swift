@@ -2,7 +2,7 @@ import CSQLite
 import Glibc
 import PatinaProtocol
 
-/// Takes databases of Corrosion over with their history; `docs/existing-databases.md` says what is promised.
+/// Takes databases of Corrosion over with their history; `docs/guides/existing-databases.md` says what is promised.
 ///
 /// The work is done in a copy, `PATH.importing`, which takes the place of the database in one transaction, or gets its name, when it is
 /// whole. Whatever fails or is cut off before that leaves Corrosion's database as it was, and the next try begins anew.

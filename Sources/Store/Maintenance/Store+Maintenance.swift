@@ -4,7 +4,7 @@ import PatinaProtocol
 /// What a store does when nobody waits for it.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
     /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/storage-format.md`, "Clocks that are not folded yet").
+    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
     case clocks
     /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`, or than their `TombstoneRule` says.
     case tombstones

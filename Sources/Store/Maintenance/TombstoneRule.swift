@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Which deletions of one table are forgotten, and when. All nodes need the same rules; `docs/tombstones.md` says why.
+/// Which deletions of one table are forgotten, and when. All nodes need the same rules; `docs/internals/tombstones.md` says why.
 public struct TombstoneRule: Hashable, Sendable {
     /// Compared without regard to case.
     public var table: String

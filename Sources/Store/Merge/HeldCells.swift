@@ -30,7 +30,7 @@ struct HeldCell {
 
 /// What was written is the truth about a cell, and a table shows as much of it as SQLite lets it: where the column has another type here,
 /// a constraint, an index or a generated column that refuses the value, the written one is kept beside the table. It decides ties, is what
-/// peers get, and is tried again when the schema changed. `docs/merging.md`, "What a table does not take".
+/// peers get, and is tried again when the schema changed. `docs/internals/merging.md`, "What a table does not take".
 struct HeldCells {
     let clocks: ClockTables
 

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Reduced and empty versions are correct only together with the versions that overwrote them (`docs/merging.md`, "Catching up").
+/// Reduced and empty versions are correct only together with the versions that overwrote them (`docs/internals/merging.md`, "Catching up").
 extension Store {
     /// Merges or buffers chunks from peers and records empty versions. If a refused chunk may have overwritten a part of the others, only
     /// the chunks that depend on no other version are committed. The rest is neither stored nor named as refused.

@@ -3,7 +3,7 @@ import PatinaProtocol
 /// What holds for changes and deletions that are far apart in time, once tombstones are removed after `retention`.
 ///
 /// Half of the retention is the *reach*: how late a change may arrive, and how long a node may not hear of a deletion. All nodes have to be
-/// configured alike. `docs/tombstones.md` has the argument.
+/// configured alike. `docs/internals/tombstones.md` has the argument.
 struct TombstoneWindow {
     /// Nanoseconds.
     let retention: Int64

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The switch that keeps all nodes from merging what others write to a table (`docs/pausing.md`).
+/// The switch that keeps all nodes from merging what others write to a table (`docs/guides/pause-a-table.md`).
 extension Store {
     /// Pauses a table here, and everywhere once the version has spread. A table that is paused keeps the time and host of its pause.
     ///

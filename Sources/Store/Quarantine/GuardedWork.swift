@@ -1,7 +1,7 @@
 import PatinaProtocol
 
-/// A unit of work that can be blamed for a crash (`docs/quarantine.md`). It is a few plain words, so that noting it allocates nothing and a
-/// signal handler can write it down.
+/// A unit of work that can be blamed for a crash (`docs/internals/quarantine.md`). It is a few plain words, so that noting it allocates
+/// nothing and a signal handler can write it down.
 package struct GuardedWork: Hashable, Sendable {
     /// The raw values are stored in files.
     package enum Kind: UInt8, Sendable {

@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaProtocol
 
-/// The store's part of the defence against rows that crash the process (`docs/quarantine.md`).
+/// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
 extension Store {
     /// From now on the store describes each merge in `note`, four words that outlive it.
     ///

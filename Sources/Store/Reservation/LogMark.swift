@@ -4,7 +4,7 @@ import PatinaProtocol
 /// How far a write-ahead log has been moved into its database, kept beside the database (`ReservationFile`).
 ///
 /// The log's checksums tell where it is damaged, and SQLite takes it for ended there. That is sound as long as nothing from behind that
-/// place is in the database. Only this mark knows. `docs/disk-failures.md` has the argument.
+/// place is in the database. Only this mark knows. `docs/guides/disk-failures.md` has the argument.
 struct LogMark: Hashable {
     /// Which log: the two salts of its header, byte for byte.
     var salts: UInt64

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The numbers of our own versions, none of which is ever given out twice (`docs/version-numbers.md`).
+/// The numbers of our own versions, none of which is ever given out twice (`docs/internals/version-numbers.md`).
 ///
 /// `heard` is the highest version of ours that the ledger has; `wall` the time in nanoseconds since 1970.
 struct VersionNumbers {

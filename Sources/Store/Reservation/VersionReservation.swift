@@ -4,7 +4,7 @@ import PatinaProtocol
 ///
 /// A power loss under `synchronous = normal` takes back commits that peers have seen, and a backup knows nothing of what was written
 /// after it. The database alone would then give out the same numbers again. The reservation is raised, durably, before any number beyond
-/// it is used; whatever happens to the database, the next number is above it. `docs/version-numbers.md` has the whole argument.
+/// it is used; whatever happens to the database, the next number is above it. `docs/internals/version-numbers.md` has the whole argument.
 struct VersionReservation: Hashable, Sendable {
     var actor: ActorID
     /// The generation of the database that wrote it. Never smaller than the generation in the database it belongs to.

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The tables that remember what a schema has had, and what waits for a schema to come. `docs/schema.md` has the design.
+/// The tables that remember what a schema has had, and what waits for a schema to come. `docs/guides/schemas.md` has the design.
 enum SchemaBookkeeping {
     static let tables = [
         // The numbers that clock records know columns by. Never given out again; the name of a dropped column is NULL.

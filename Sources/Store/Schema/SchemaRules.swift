@@ -1,7 +1,8 @@
 import CSQLite
 import PatinaProtocol
 
-/// What a table must be like to be replicated; `docs/schema.md` says why. Finds what is not so, and mends the text where that is possible.
+/// What a table must be like to be replicated; `docs/guides/schemas.md` says why. Finds what is not so, and mends the text where that is
+/// possible.
 struct SchemaRules {
     /// What is wrong, and where in the text of the CREATE TABLE.
     struct Finding {

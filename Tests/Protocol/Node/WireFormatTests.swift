@@ -1,4 +1,4 @@
-// Goal: docs/wire-format.md says what the code does.
+// Goal: docs/reference/wire-format.md says what the code does.
 // Method: every block that is fenced as `hex NAME` is compared with what the code writes for that name, and read back by it. A
 // block without code, and code without a block, is reported.
 
@@ -26,7 +26,7 @@ import Testing
 
     static let document: [String: [UInt8]] = {
         let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent().appending(path: "../../..")
-        guard let text = try? String(contentsOf: root.appending(path: "docs/wire-format.md"), encoding: .utf8) else { return [:] }
+        guard let text = try? String(contentsOf: root.appending(path: "docs/reference/wire-format.md"), encoding: .utf8) else { return [:] }
         return blocks(text)
     }()
 
@@ -157,7 +157,7 @@ import Testing
 
     @Test("wire format: every example of the document is what the code writes", arguments: written.keys.sorted())
     func examples(name: String) throws {
-        let example = try #require(Self.document[name], "docs/wire-format.md has no example \(name)")
+        let example = try #require(Self.document[name], "docs/reference/wire-format.md has no example \(name)")
         #expect(hexadecimalString(example) == hexadecimalString(Self.written[name] ?? []))
     }
 

@@ -1,4 +1,4 @@
-"""Plays each row of docs/failures.md before a real agent, and compares what is reported with the page and with the database."""
+"""Plays each row of docs/reference/errors.md before a real agent, and compares what is reported with the page and with the database."""
 
 import asyncio
 import builtins
@@ -16,7 +16,7 @@ from stand_ins import PATIENCE, Call, Part, Stage, after, certified, drops, lose
 import patina_client
 from patina_client import AsyncClient, Client, OutcomeUnknown, PatinaError, Reconnect, messages
 
-PAGE = pathlib.Path(__file__).parents[3] / "docs/failures.md"
+PAGE = pathlib.Path(__file__).parents[3] / "docs/reference/errors.md"
 LINES = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
 ROWS = {kind: (known, again == "yes", python) for kind, _, known, again, python, *_ in LINES}
 

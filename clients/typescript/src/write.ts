@@ -17,7 +17,7 @@ interface Doubt {
   error: Error;
 }
 
-/** Sends transactions until they are answered, and says no more of one that is not than is known (docs/failures.md). */
+/** Sends transactions until they are answered, and says no more of one that is not than is known (docs/reference/errors.md). */
 export class Writer {
   /** By key. One that has been settled keeps its agent, where alone it runs once. */
   readonly #doubts = new Map<string, { agent: Agent; doubt?: Doubt }>();

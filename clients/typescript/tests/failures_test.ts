@@ -1,4 +1,4 @@
-// Plays every row of docs/failures.md against a real agent, and holds what the library reports to the page and to the database.
+// Plays every row of docs/reference/errors.md against a real agent, and holds what the library reports to the page and to the database.
 
 import { deepStrictEqual as equal, ok } from "node:assert/strict";
 import { Client, type ClientSettings, type ExecuteOptions, type OutcomeUnknownError } from "../src/mod.ts";
@@ -13,7 +13,7 @@ interface Play extends Partial<ClientSettings> {
   after?(): unknown;
 }
 
-const page = await Deno.readTextFile(new URL("../../../docs/failures.md", import.meta.url));
+const page = await Deno.readTextFile(new URL("../../../docs/reference/errors.md", import.meta.url));
 const [head, , ...lines] = page.split("\n").filter((line) => line.startsWith("|")).map((line) =>
   line.split("|").map((cell) => cell.trim())
 );

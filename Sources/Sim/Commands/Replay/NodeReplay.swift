@@ -2,7 +2,8 @@ import PatinaProtocol
 import PatinaSimDisk
 import PatinaSimScenario
 
-/// Feeds the log of a recorded node (`docs/event-log.md`) to the same `Node`, event by event, and compares what it wants each time.
+/// Feeds the log of a recorded node (`docs/reference/event-log.md`) to the same `Node`, event by event, and compares what it wants each
+/// time.
 ///
 /// It goes on after a difference as long as that is possible. The node then knows other things than the one that was recorded, so
 /// more differences follow, until an event comes that cannot happen to it.

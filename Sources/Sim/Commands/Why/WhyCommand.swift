@@ -5,7 +5,7 @@ import PatinaSimReport
 import PatinaSimScenario
 
 /// What `patina sim why` does: runs a failing run again up to a moment, lets it go on with new randomness, and finds the events after which
-/// it fails and before which it does not (`docs/why.md`).
+/// it fails and before which it does not (`docs/guides/debug-a-simulation.md`).
 package struct WhyCommand {
     /// A scenario file, or the folder of a run.
     package var file: String

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
-/// A plain, slow model of what the tables of every node must hold, written from `docs/merging.md` and `docs/tombstones.md` alone. It
-/// shares no code with the store and the merge, except the types of values and identities.
+/// A plain, slow model of what the tables of every node must hold, written from `docs/internals/merging.md` and
+/// `docs/internals/tombstones.md` alone. It shares no code with the store and the merge, except the types of values and identities.
 ///
 /// Nodes write versions and come to have those of others; what a node holds follows from the versions that it has. Each version is
 /// kept as it was written: how it travels, in which pieces and how often, is not the oracle's business.

@@ -74,7 +74,7 @@ package struct OracleLog {
     ///
     /// - Parameter known: complete versions by actor. All that they depend on must be among them.
     package func outcome(known: (ActorID) -> IntervalSet) -> Outcome {
-        // Half of the retention: see docs/tombstones.md.
+        // Half of the retention: see docs/internals/tombstones.md.
         let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
         let rule = OracleRule(ranks: actors.map { actor in actors.count { $0 < actor } }, mutation: mutation, reach: reach)
         var byRow: [OracleRowName: [OracleEvent]] = [:]

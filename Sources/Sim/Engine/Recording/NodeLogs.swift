@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The event logs of the nodes of a run, one for each life of each: what a recorded agent writes (`docs/event-log.md`).
+/// The event logs of the nodes of a run, one for each life of each: what a recorded agent writes (`docs/reference/event-log.md`).
 struct NodeLogs {
     private var logs: [(host: Int, writer: EventLogWriter)] = []
     /// Which of them is of the present life of a host.

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Makes of what this build writes what a later one might: fields behind the known ones of every record, and records, items and frames
-/// of kinds that this build does not know. Written from `docs/wire-format.md`, not with the code that reads it.
+/// of kinds that this build does not know. Written from `docs/reference/wire-format.md`, not with the code that reads it.
 ///
 /// Whatever does not look as the document says is left as it is: it is not for this type to find that out.
 struct LaterWire {

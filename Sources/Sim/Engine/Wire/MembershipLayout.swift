@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Where the fields that the first build knew end in the records of a membership packet, and those of members' attributes begin. Written
-/// from `docs/wire-format.md`, not with the code that reads it.
+/// from `docs/reference/wire-format.md`, not with the code that reads it.
 enum MembershipLayout {
     /// The last kind of packet that the first build knew.
     static let lastKind: UInt8 = 8

@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 
 extension Comparison {
-    /// One JSON object; `docs/metrics.md` describes it.
+    /// One JSON object; `docs/reference/simulation-metrics.md` describes it.
     public var json: String {
         var writer = IndentedJSONWriter()
         writer.object { top in

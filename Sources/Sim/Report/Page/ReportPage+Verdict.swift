@@ -134,7 +134,7 @@ extension ReportPage {
         let hint =
             "A transaction sees and changes one node’s copy only. The copies are merged later, column by column, and the merge knows no "
             + "rule of yours: one that every transaction keeps can break by it. "
-            + "docs/mistakes.md has the ten usual ways, each with its repair."
+            + "docs/guides/application-design.md has the ten usual ways, each with its repair."
         let isRuleBroken = failed.contains { section(of: $0)?.finding != nil }
         return """
             <section id="transactions"><h3>What the clients did</h3><p>What stands in braces is filled in for each client.</p>

@@ -82,6 +82,6 @@ enum Wording {
             }
         }
         if let definition = ReportMetrics.all.first(where: { $0.name == metric }) { return definition.meaning.filter { $0 != "`" } }
-        return metric.hasPrefix("live.") ? "how fast and exact the machine was in a live run; see docs/live.md" : nil
+        return metric.hasPrefix("live.") ? "how fast and exact the machine was in a live run; see docs/guides/live-runs.md" : nil
     }
 }

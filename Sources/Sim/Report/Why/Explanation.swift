@@ -116,7 +116,7 @@ package struct Explanation: Hashable, Sendable {
         return "\(milliseconds / 1_000).\(String(1_000 + milliseconds % 1_000).dropFirst()) s"
     }
 
-    /// `why.json`; `docs/why.md` names the fields.
+    /// `why.json`; `docs/guides/debug-a-simulation.md` names the fields.
     package var json: String {
         var writer = IndentedJSONWriter()
         writer.object { writer in

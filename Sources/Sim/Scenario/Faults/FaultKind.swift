@@ -4,7 +4,7 @@ import PatinaTOML
 /// A kind of fault: what a scenario calls it, which keys it has besides those of all faults, and what it does to a run.
 ///
 /// A new kind is one entry in one of the lists that `all` is made of, and one `FaultAction`. Reading, the canonical form, the messages
-/// about mistakes, `patina sim faults --list` and the table in `docs/scenarios.md` follow from the entry.
+/// about mistakes, `patina sim faults --list` and the table in `docs/reference/scenarios.md` follow from the entry.
 public struct FaultKind: Sendable {
     public let name: String
     /// What it does, in a few words: a line of a table.

@@ -1,4 +1,4 @@
-"""What is known after a request has failed, and whether and where it is sent again. docs/failures.md has the table. No IO."""
+"""What is known after a request has failed, and whether and where it is sent again. docs/reference/errors.md has the table. No IO."""
 
 from dataclasses import dataclass
 from random import SystemRandom

@@ -1,4 +1,4 @@
-"""Asks an agent over its admin socket (docs/admin-socket.md), which needs no token whatever a test has configured."""
+"""Asks an agent over its admin socket (docs/reference/admin-socket.md), which needs no token whatever a test has configured."""
 
 import json
 import os

@@ -20,7 +20,7 @@ class Outcome:
     report: Path | None
     """`report.html` of the failing seed, else of the first; None when that run ends its process, or never ends."""
     metrics: dict[str, float] = field(repr=False)
-    """Of that run: docs/metrics.md."""
+    """Of that run: docs/reference/simulation-metrics.md."""
     swarm: dict[str, Any] = field(repr=False)
     """What `patina sim swarm --json` has printed."""
 

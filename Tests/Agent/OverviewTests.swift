@@ -31,8 +31,8 @@ import Testing
         return report
     }
 
-    private static func overview(_ reports: [HostReport], troubles: [Trouble] = []) -> JSONValue {
-        ClusterOverview(time: now, status: AgentStatus(actor: actor(1)), reports: reports, troubles: troubles).json
+    private static func overview(_ reports: [HostReport], healthProblems: [HealthProblem] = []) -> JSONValue {
+        ClusterOverview(time: now, status: AgentStatus(actor: actor(1)), reports: reports, healthProblems: healthProblems).json
     }
 
     @Test("overview: a token sees keys, reasons and queries only of tables that it may read")
@@ -98,8 +98,8 @@ import Testing
 
     @Test("overview: a host that is down is named once, though everybody says so")
     func down() {
-        let said = Trouble(.cutOff, "host-3 is down since noon")
-        let view = Self.overview([Self.host(1), Self.host(2) { $0.troubles = [said] }, Self.host(3, .down)], troubles: [said])
+        let said = HealthProblem(.cutOff, "host-3 is down since noon")
+        let view = Self.overview([Self.host(1), Self.host(2) { $0.healthProblems = [said] }, Self.host(3, .down)], healthProblems: [said])
         #expect(view["health"] == .string("critical") && Self.kinds(view) == ["down"] && Self.healths(view) == ["ok", "ok", "critical"])
         #expect(view["problems"]?.array?.count == 1)
         let lines = StatusText(view, width: nil, showsAll: false).lines
@@ -108,7 +108,7 @@ import Testing
 
     @Test("overview: a host that is back makes nobody critical, though its trouble is not over yet")
     func back() {
-        let view = Self.overview([Self.host(1), Self.host(2)], troubles: [Trouble(.cutOff, "host-2 has gone, in other words")])
+        let view = Self.overview([Self.host(1), Self.host(2)], healthProblems: [HealthProblem(.cutOff, "host-2 has gone, in other words")])
         #expect(view["health"] == .string("ok") && Self.kinds(view) == [])
     }
 
@@ -122,20 +122,20 @@ import Testing
     func alone() {
         var own = Self.host(1)
         own.obstacles = ["no other member answers: the network is down"]
-        let troubles = [Trouble(.cutOff, "host-2 is down since noon", since: 1), Trouble(.cutOff, own.obstacles[0], since: 2)]
-        let view = Self.overview([own, Self.host(2, .down)], troubles: troubles)
+        let healthProblems = [HealthProblem(.cutOff, "host-2 is down since noon", since: 1), HealthProblem(.cutOff, own.obstacles[0], since: 2)]
+        let view = Self.overview([own, Self.host(2, .down)], healthProblems: healthProblems)
         #expect(Self.kinds(view) == ["cut_off", "down"])
-        #expect(view["hosts"]?.array?.first?["problems"] == .array([.trouble(troubles[1])]))
+        #expect(view["hosts"]?.array?.first?["problems"] == .array([.healthProblem(healthProblems[1])]))
         #expect(Self.kinds(Self.overview([own])) == [], "before it is a trouble")
     }
 
     @Test("status: who is behind, by how much, since when and what to do stand before the hosts, the worst first")
     func behind() {
-        let said = Trouble(.behind, "look at its disk", since: Self.now - 600_000)
+        let said = HealthProblem(.behind, "look at its disk", since: Self.now - 600_000)
         let view = Self.overview([
             Self.host(1), Self.host(2) { ($0.behind, $0.missingVersions, $0.hasCaughtUp) = (.seconds(70), 1, false) },
-            Self.host(3) { ($0.behind, $0.missingVersions, $0.troubles) = (.seconds(180), 12_345, [said]) },
-            Self.host(4) { $0.troubles = [Trouble(.disk, "the disk fills: make room")] },
+            Self.host(3) { ($0.behind, $0.missingVersions, $0.healthProblems) = (.seconds(180), 12_345, [said]) },
+            Self.host(4) { $0.healthProblems = [HealthProblem(.disk, "the disk fills: make room")] },
         ])
         let lines = StatusText(view, width: 80, showsAll: false).lines
         #expect(lines[0] == "3 of 4 hosts need attention." && Self.kinds(view) == ["behind", "disk"])
@@ -173,7 +173,7 @@ import Testing
         let evil = "a\u{1b}[2J\nb\u{202e}"
         var host = Self.host(2, region: evil, name: evil) {
             ($0.build, $0.behind, $0.missingVersions, $0.freeBytes) = (evil, .seconds(Int64.max), .max, .max)
-            $0.troubles = [Trouble(.other, evil, since: .max), Trouble(.behind, evil, since: .min)]
+            $0.healthProblems = [HealthProblem(.other, evil, since: .max), HealthProblem(.behind, evil, since: .min)]
         }
         host.toldAt = .min
         for (others, showsAll) in [(0, false), (0, true), (40, false)] {

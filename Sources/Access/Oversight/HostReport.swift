@@ -8,7 +8,7 @@ package struct HostReport: Hashable, Sendable {
     /// that nobody suspects.
     package var lastHeard: Int64?
     /// Nil for a build that does not tell, and before it has. Of another member texts may be cut short and the last problems left out;
-    /// those of `Trouble.Kind.cutOff` are not told.
+    /// those of `HealthProblem.Kind.cutOff` are not told.
     package var condition: MemberCondition?
     /// When the member said that, in milliseconds since 1970 by this node's clock. It says nothing while nothing changes.
     package var toldAt: Int64?
@@ -16,7 +16,7 @@ package struct HostReport: Hashable, Sendable {
     package var lags: [ArrivalLag] = []
     /// Of this node: the writes that have arrived since its start, by region.
     package var lagTotals: [String: LagTotal] = [:]
-    /// Of this node: what stands between it and members now, a sentence each. Its other troubles of `Trouble.Kind.cutOff` are about
+    /// Of this node: what stands between it and members now, a sentence each. Its other troubles of `HealthProblem.Kind.cutOff` are about
     /// members that are down, or are over.
     package var obstacles: [String] = []
 
@@ -35,8 +35,8 @@ package struct LagTotal: Hashable, Sendable {
 
 extension MemberCondition {
     /// Its problems. A kind of a later build is `other`.
-    package var troubles: [Trouble] {
-        get { problems.map { Trouble(.init(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64(clamping: $0.since) : nil) } }
+    package var healthProblems: [HealthProblem] {
+        get { problems.map { HealthProblem(.init(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64(clamping: $0.since) : nil) } }
         set { problems = newValue.map { Problem(kind: $0.kind.rawValue, text: $0.text, since: UInt64(clamping: $0.since ?? 0)) } }
     }
 }

@@ -38,7 +38,7 @@ public struct AgentConfiguration: Sendable {
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
     /// `[troubles]`
-    var troubles = TroubleSettings()
+    var healthSettings = HealthSettings()
     var certificateDays = CertificateKeeper.Limits.noticeDays
     /// The file has a token in it. One from the environment is none.
     var hasSecretsInFile = false

@@ -27,7 +27,7 @@ public enum Settings {
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
         Section(name: "consul", settings: consul), Section(name: "telemetry.prometheus", isOptional: true, settings: metrics),
-        Section(name: "troubles", settings: troubles),
+        Section(name: "troubles", settings: health),
     ]
 
     static let all = sections.flatMap(\.settings)

@@ -71,7 +71,7 @@ struct AgentDoors: Sendable {
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             overseer: Overseer(backend: node, certificates: { certificates.inUse }), tokens: tokens, registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, shutDoors: shut)
-        node.countAmongTroubles {
+        node.addHealthCheck {
             certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + shut.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
         }

@@ -16,7 +16,7 @@ protocol AgentNode: AgentBackend {
     func advertise(_ external: Address?) async -> Address?
 
     /// Has the node tell these among its own troubles.
-    func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom])
+    func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom])
 
     /// Waits until the storage breaks; nil when the node was shut down or the task cancelled first.
     func untilFatal() async -> StoreError?
@@ -29,7 +29,7 @@ extension AgentNode {
     var quarantine: Quarantine? { nil }
     func ping() async {}
     func advertise(_ external: Address?) async -> Address? { nil }
-    func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
+    func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {}
 }
 
 extension NodeRuntime: AgentNode {}

@@ -35,7 +35,7 @@ let startRuntime: Agent.NodeStarter = { configuration, logger in
     runtime.schema = try schema.files()
     runtime.store.takeOver = .logging(to: logger, for: runtime)
     runtime.sync = configuration.gossip.sync
-    runtime.troubles = configuration.troubles
+    runtime.healthSettings = configuration.healthSettings
     runtime.quarantine = Quarantine(
         database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     runtime.quic.source = configuration.gossip.source

@@ -9,7 +9,7 @@ extension PrometheusMetric {
             facts.condition.map { [Series($0.build, is: 1)] } ?? []
         },
         PrometheusMetric("patina_trouble", by: ["kind"], "troubles of this host at present; every kind is always there") { facts in
-            Trouble.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.troubles.count { $0.kind == kind }) }
+            HealthProblem.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.healthProblems.count { $0.kind == kind }) }
         },
         PrometheusMetric(
             "patina_members", by: ["state"], "members that are remembered, this node included: `alive`, `suspect`, `down`, `left`"

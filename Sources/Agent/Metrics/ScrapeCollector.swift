@@ -44,7 +44,7 @@ final class ScrapeCollector: Sendable {
         }
         if tellsTables { facts.tables = labels.withLock { [tables = facts.reading.tables] in $0.bounded(tables) } }
         facts.members = await node.members()
-        facts.troubles = await (node as? any TroubleSource)?.troubles() ?? []
+        facts.healthProblems = await (node as? any HealthProblemSource)?.healthProblems() ?? []
         if let own = await (node as? any HostSource)?.hosts(withLags: false).first(where: \.isSelf) {
             facts.condition = own.condition
             (facts.lagTotals, facts.lags) = labels.withLock { ($0.bounded(own.lagTotals), $0.bounded(own.lags)) }

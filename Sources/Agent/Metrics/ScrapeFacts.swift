@@ -12,7 +12,7 @@ struct ScrapeFacts: Sendable {
     var members: [Member] = []
     /// This node, as others are told of it.
     var condition: MemberCondition?
-    var troubles: [Trouble] = []
+    var healthProblems: [HealthProblem] = []
     /// Each under the name of its label; none where tables are not to be told.
     var tables: [NodeReading.Table] = []
     /// Of all tables since the start, those that are gone included.

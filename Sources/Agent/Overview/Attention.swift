@@ -15,7 +15,7 @@ struct Attention: Sendable {
         var text: String?
     }
 
-    /// That of a `Trouble`, `down`, `suspect` or `unheard`.
+    /// That of a `HealthProblem`, `down`, `suspect` or `unheard`.
     let kind: String
     let title: String
     var health = OverviewHost.Health.warning
@@ -27,9 +27,9 @@ struct Attention: Sendable {
     /// The most urgent first; none when all is well.
     static func all(_ hosts: [OverviewHost]) -> [Attention] {
         let present = hosts.filter(\.member.state.isPresent)
-        func told(_ kind: Trouble.Kind) -> Attention {
+        func told(_ kind: HealthProblem.Kind) -> Attention {
             let items = present.flatMap { host in
-                host.troubles.filter { $0.kind == kind }.map { Item(host: host, since: $0.since, text: $0.text) }
+                host.healthProblems.filter { $0.kind == kind }.map { Item(host: host, since: $0.since, text: $0.text) }
             }
             return Attention(
                 kind: kind.rawValue, title: title(of: kind), health: kind == .cutOff ? .critical : .warning,
@@ -51,25 +51,25 @@ struct Attention: Sendable {
             advice: "Its last run knew this host. If it is meant to run, look at its agent and at UDP to its address. "
                 + "If it was taken away meanwhile, nothing is to be done: it is forgotten after two days.",
             items: latestFirst(hosts.filter(\.isUnheard)))
-        let others = Trouble.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(told)
+        let others = HealthProblem.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(told)
         return ([told(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
     }
 
     private static func behind(_ hosts: [OverviewHost]) -> Attention {
         let items = hosts.filter(\.isBehind).map { host -> Item in
-            let trouble = host.troubles.first { $0.kind == .behind }
-            return Item(host: host, since: trouble?.since, text: trouble?.text)
+            let healthProblem = host.healthProblems.first { $0.kind == .behind }
+            return Item(host: host, since: healthProblem?.since, text: healthProblem?.text)
         }
         func arrears(_ item: Item) -> Duration { item.host.report.condition?.behind ?? .zero }
         return Attention(
-            kind: Trouble.Kind.behind.rawValue, title: title(of: .behind),
+            kind: HealthProblem.Kind.behind.rawValue, title: title(of: .behind),
             advice: "Its answers are old: keep readers away until it has caught up, which it does by itself. "
                 + "If what it lacks does not shrink, look at its disk, its load and its link.",
             items: items.sorted { arrears($0) > arrears($1) })
     }
 
-    private static func title(of kind: Trouble.Kind) -> String {
-        let titles: [Trouble.Kind: String] = [
+    private static func title(of kind: HealthProblem.Kind) -> String {
+        let titles: [HealthProblem.Kind: String] = [
             .certificate: "Certificates", .disk: "Disks", .clock: "Clocks", .cutOff: "Cut off", .behind: "Behind",
             .growingTable: "Growing tables", .slowSubscriber: "Slow subscribers", .unapplied: "Rows that no table takes",
             .differingRows: "Rows that differ",

@@ -27,7 +27,7 @@ struct ClusterOverview: Sendable {
     let status: AgentStatus
     var reports: [HostReport] = []
     /// Those of this host.
-    var troubles: [Trouble] = []
+    var healthProblems: [HealthProblem] = []
     /// Nil where the node does not tell, or not in time.
     var reading: NodeReading?
     var unapplied: [JSONValue]?
@@ -40,12 +40,12 @@ struct ClusterOverview: Sendable {
 
     /// Keys, values and queries are null unless the token may read their tables.
     func json(for rights: Rights) -> JSONValue {
-        let hosts = OverviewHost.all(reports, ownTroubles: troubles)
+        let hosts = OverviewHost.all(reports, ownProblems: healthProblems)
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
-            ("problems", .array(troubles.map(JSONValue.trouble))), ("database", reading.map { database($0, rights) } ?? .null),
+            ("problems", .array(healthProblems.map(JSONValue.healthProblem))), ("database", reading.map { database($0, rights) } ?? .null),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
             ("copy", status.copy.map(Self.describe) ?? .null))
     }

@@ -24,7 +24,7 @@ struct Overseer: Sendable {
         var overview = ClusterOverview(time: unixMilliseconds(), status: status)
         async let reading = Self.patiently { await (backend as? any ReadingSource)?.reading() }
         async let unapplied = status.heldValues + status.waitingVersions == 0 ? [] : Self.patiently { await unappliedGroups() }
-        overview.troubles = await (backend as? any TroubleSource)?.troubles() ?? status.problems.map { Trouble(.other, $0) }
+        overview.healthProblems = await (backend as? any HealthProblemSource)?.healthProblems() ?? status.problems.map { HealthProblem(.other, $0) }
         overview.reports = await reports(withLags: withLags)
         overview.certificates = certificates()
         overview.lastAudit = status.audit.lastPass.map { overview.time - (Instant.now - $0).milliseconds }
@@ -34,8 +34,8 @@ struct Overseer: Sendable {
 
     /// The members alone, for which the database is not asked.
     func hosts() async -> [OverviewHost] {
-        let troubles = await (backend as? any TroubleSource)?.troubles()
-        return OverviewHost.all(await reports(withLags: false), ownTroubles: troubles)
+        let healthProblems = await (backend as? any HealthProblemSource)?.healthProblems()
+        return OverviewHost.all(await reports(withLags: false), ownProblems: healthProblems)
     }
 
     private func reports(withLags: Bool) async -> [HostReport] {

@@ -17,7 +17,7 @@ struct OverviewHost: Sendable {
 
     let report: HostReport
     /// What it says of itself, but for that others are down: everybody says that, and it is shown once, at those.
-    let troubles: [Trouble]
+    let healthProblems: [HealthProblem]
     let isGone: Bool
 
     var member: Member { report.member.member }
@@ -30,18 +30,18 @@ struct OverviewHost: Sendable {
     var label: String { member.attributes.host ?? "\(member.record.address)" }
 
     /// How much is too much, each host judges by its own configuration.
-    var isBehind: Bool { member.state.isPresent && (report.condition?.hasCaughtUp == false || troubles.contains { $0.kind == .behind }) }
+    var isBehind: Bool { member.state.isPresent && (report.condition?.hasCaughtUp == false || healthProblems.contains { $0.kind == .behind }) }
 
     var health: Health {
         if isGone { return .gone }
-        if isDown || troubles.contains(where: { $0.kind == .cutOff }) { return .critical }
-        return member.state == .suspect || isUnheard || isBehind || !troubles.isEmpty ? .warning : .ok
+        if isDown || healthProblems.contains(where: { $0.kind == .cutOff }) { return .critical }
+        return member.state == .suspect || isUnheard || isBehind || !healthProblems.isEmpty ? .warning : .ok
     }
 
     /// The members of this cluster, by region and name.
     ///
     /// - Parameter ownTroubles: whole, where what a host tells others may be cut short.
-    static func all(_ reports: [HostReport], ownTroubles: [Trouble]?) -> [OverviewHost] {
+    static func all(_ reports: [HostReport], ownProblems: [HealthProblem]?) -> [OverviewHost] {
         let reports = reports.filter { $0.member.standing == .remembered || $0.member.standing == .unheard }
         let taken = Set(reports.lazy.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
         // Who was replaced stays so when its successor says goodbye, as at each restart.
@@ -55,13 +55,13 @@ struct OverviewHost: Sendable {
         }
         let isAnyDown = reports.contains { $0.member.member.state == .down && !isGone($0.member.member) }
         let hosts = reports.map { report in
-            let all = (report.isSelf ? ownTroubles : nil) ?? report.condition?.troubles ?? []
-            var troubles = all.filter { $0.kind != .cutOff || !report.isSelf && !isAnyDown }
+            let all = (report.isSelf ? ownProblems : nil) ?? report.condition?.healthProblems ?? []
+            var healthProblems = all.filter { $0.kind != .cutOff || !report.isSelf && !isAnyDown }
             // Who has just started has obstacles that are no trouble yet.
             if all.contains(where: { $0.kind == .cutOff }) {
-                troubles += report.obstacles.map { text in all.first { $0.text == text } ?? Trouble(.cutOff, text) }
+                healthProblems += report.obstacles.map { text in all.first { $0.text == text } ?? HealthProblem(.cutOff, text) }
             }
-            return OverviewHost(report: report, troubles: troubles, isGone: isGone(report.member.member))
+            return OverviewHost(report: report, healthProblems: healthProblems, isGone: isGone(report.member.member))
         }
         // Shorter names first, so that host-9 stands before host-10.
         return hosts.map { (key: ($0.region, $0.label.utf8.count, $0.label, $0.member.record.actor), host: $0) }
@@ -82,7 +82,7 @@ struct OverviewHost: Sendable {
             ("told_at", .maybe(report.toldAt)), ("build", build.isEmpty ? .null : .string(build)),
             ("caught_up", condition.map { .boolean($0.hasCaughtUp) } ?? .null), ("behind_seconds", .inSeconds(condition?.behind)),
             ("missing_versions", .maybe(condition?.missingVersions)), ("p99_lag", .inSeconds(lag)),
-            ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(troubles.map(JSONValue.trouble))))
+            ("disk_free_bytes", .maybe(condition?.freeBytes)), ("problems", .array(healthProblems.map(JSONValue.healthProblem))))
     }
 
     private var state: String {
@@ -104,7 +104,7 @@ extension JSONValue {
     /// To the microsecond.
     static func inSeconds(_ duration: Duration?) -> JSONValue { duration.map { .real(Double($0.nanoseconds / 1_000) / 1e6) } ?? .null }
 
-    static func trouble(_ trouble: Trouble) -> JSONValue {
-        .members(("kind", .string(trouble.kind.rawValue)), ("text", .string(trouble.text)), ("since", .maybe(trouble.since)))
+    static func healthProblem(_ healthProblem: HealthProblem) -> JSONValue {
+        .members(("kind", .string(healthProblem.kind.rawValue)), ("text", .string(healthProblem.text)), ("since", .maybe(healthProblem.since)))
     }
 }

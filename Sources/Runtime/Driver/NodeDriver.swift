@@ -92,7 +92,7 @@ final class NodeDriver: @unchecked Sendable {
         self.loop = loop
         commits = CommitCall(loop)
         self.logger = logger
-        leads = ClockLeads(configuration.troubles)
+        leads = ClockLeads(configuration.healthSettings)
     }
 
     // MARK: Life

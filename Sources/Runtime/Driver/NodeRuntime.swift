@@ -42,7 +42,7 @@ public final class NodeRuntime: AgentBackend {
     /// Nil when nothing is recorded.
     private let recorder: EventRecorder?
     private let watchdog: Watchdog
-    let troubleKeeper: TroubleKeeper
+    let healthMonitor: SharedHealthMonitor
     private let fatal: OneShot<StoreError>
     private let isEnding = Mutex(false)
     private let ended = OneShot<Void>()
@@ -70,8 +70,8 @@ public final class NodeRuntime: AgentBackend {
         self.watchdog = watchdog
         self.fatal = fatal
         self.ownLoop = ownLoop
-        troubleKeeper = TroubleKeeper(configuration, watchdog: watchdog, logger: logger)
-        keepReadingForTroubles()
+        healthMonitor = SharedHealthMonitor(configuration, watchdog: watchdog, logger: logger)
+        startHealthSampling()
         keepReviewingQuarantine()
     }
 
@@ -298,8 +298,8 @@ public final class NodeRuntime: AgentBackend {
 
     /// A snapshot of the node; nil after `shutdown()`.
     public func status() async -> AgentStatus? {
-        guard let seen = await ask({ ($0.status(), $0.lookForTroubles()) }), var status = seen.0, let look = seen.1 else { return nil }
-        (status.problems, status.freeBytes) = troubleKeeper.take(look)
+        guard let seen = await ask({ ($0.status(), $0.sampleHealth()) }), var status = seen.0, let look = seen.1 else { return nil }
+        (status.problems, status.freeBytes) = healthMonitor.take(look)
         return status
     }
 

@@ -51,7 +51,7 @@ public struct RuntimeConfiguration: Sendable {
     public var sync = SyncConfiguration()
     public var limits = Limits()
     package var compression = CompressionSettings()
-    package var troubles = TroubleSettings()
+    package var healthSettings = HealthSettings()
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
     /// How often bootstrap names are resolved, and how often while this node is alone.

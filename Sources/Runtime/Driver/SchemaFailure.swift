@@ -47,7 +47,7 @@ extension NodeRuntime {
     /// Reports the failure among the node's problems; nil clears it.
     @discardableResult
     func noting(_ failure: SchemaFailure?) -> NodeRuntime {
-        troubleKeeper.schemaFailure.withLock { $0 = failure }
+        healthMonitor.schemaFailure.withLock { $0 = failure }
         return self
     }
 

@@ -6,7 +6,7 @@ import PatinaProtocol
 struct OwnCondition {
     /// What is found out elsewhere, because it may take a while.
     struct Findings: Equatable, Sendable {
-        var troubles: [Trouble] = []
+        var healthProblems: [HealthProblem] = []
         var freeBytes: UInt64?
     }
 
@@ -43,14 +43,14 @@ extension NodeDriver {
                 loop.execute { self.found(findings) }
             }
         }
-        let period = min(configuration.conditionPeriod, configuration.troubles.period) / (looks < OwnCondition.earlyLooks ? 3 : 1)
+        let period = min(configuration.conditionPeriod, configuration.healthSettings.period) / (looks < OwnCondition.earlyLooks ? 3 : 1)
         _ = loop.schedule(after: period) { [weak self] in self?.keepReporting(looks: looks + 1, find: find) }
     }
 
     private func found(_ findings: OwnCondition.Findings?) {
         ownCondition.isFinding = false
         guard let findings else { return }
-        let isNews = findings.troubles.map(\.kind) != ownCondition.findings?.troubles.map(\.kind)
+        let isNews = findings.healthProblems.map(\.kind) != ownCondition.findings?.healthProblems.map(\.kind)
         ownCondition.findings = findings
         if isNews { report() }
     }
@@ -58,7 +58,7 @@ extension NodeDriver {
     private func report() {
         var told = condition(now: .now)
         // Who is down, every node sees for itself; told by all, one death would change the conditions of the whole cluster.
-        told.troubles.removeAll { $0.kind == .cutOff }
+        told.healthProblems.removeAll { $0.kind == .cutOff }
         let lags = watch?.origins.lags(now: .now) ?? []
         send(on: .report(told, lags: lags))
     }
@@ -71,7 +71,7 @@ extension NodeDriver {
         condition.missingVersions = ownCondition.lacking(hasCaughtUp: condition.hasCaughtUp)
         condition.lag99 = watch?.lag99(now: now)
         condition.freeBytes = ownCondition.findings?.freeBytes
-        condition.troubles = ownCondition.findings?.troubles ?? []
+        condition.healthProblems = ownCondition.findings?.healthProblems ?? []
         return condition
     }
 

@@ -27,7 +27,7 @@ extension NodeRuntime: HostSource {
 
     private func findings() async -> OwnCondition.Findings {
         var findings = OwnCondition.Findings()
-        findings.troubles = await troubles()
+        findings.healthProblems = await healthProblems()
         if case .file(let path) = driver.configuration.location { findings.freeBytes = Files.freeBytes(at: path) }
         return findings
     }

@@ -14,7 +14,7 @@ struct BehindWatch {
     ///   - behind: for how long the node has lacked the oldest of the `missing` versions.
     ///   - awake: for how long the process has run without standing still: what it missed before, it has had no time to fetch.
     mutating func look(
-        behind: Duration, missing: UInt64, hasCaughtUp: Bool, awake: Duration, _ settings: TroubleSettings, now: Instant
+        behind: Duration, missing: UInt64, hasCaughtUp: Bool, awake: Duration, _ settings: HealthSettings, now: Instant
     ) -> Symptom? {
         if missing == 0 || missing < self.missing || gained == nil { gained = now }
         self.missing = missing

@@ -28,7 +28,7 @@ struct ClockJumps {
         return boot() - reading.boot < interruption ? Reading(wall: reading.wall, boot: reading.boot) : nil
     }
 
-    mutating func look(at reading: Reading?, _ settings: TroubleSettings, now: Instant) -> Symptom? {
+    mutating func look(at reading: Reading?, _ settings: HealthSettings, now: Instant) -> Symptom? {
         if let reading {
             if let last {
                 let passed = reading.boot - last.boot

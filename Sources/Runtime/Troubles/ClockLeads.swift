@@ -10,7 +10,7 @@ struct ClockLeads {
     private let memory: Duration
     private var leads: [(actor: ActorID, by: Duration, at: Instant)] = []
 
-    init(_ settings: TroubleSettings) { (tolerance, memory) = (settings.clock.nanoseconds, settings.memory) }
+    init(_ settings: HealthSettings) { (tolerance, memory) = (settings.clock.nanoseconds, settings.memory) }
 
     /// - Parameter wall: nanoseconds since 1970, read after the chunks have arrived.
     mutating func look(at chunks: [Chunk], wall: Int64, now: @autoclosure () -> Instant) {

@@ -11,7 +11,7 @@ struct DiskWatch {
     private var isLow = false
     private var isFilling = false
 
-    mutating func look(free: UInt64, of path: String, _ settings: TroubleSettings, now: Instant) -> [Symptom] {
+    mutating func look(free: UInt64, of path: String, _ settings: HealthSettings, now: Instant) -> [Symptom] {
         isLow = free < settings.freeBytes + (isLow ? settings.freeBytes / Self.margin : 0)
         trend.add(free, now: now)
         if let rates = trend.rates, let slowest = rates.max() {

@@ -7,7 +7,7 @@ package struct Symptom: Hashable, Sendable {
     /// The subject of the sentence that counts them.
     static let rest = "…"
 
-    package var kind: Trouble.Kind
+    package var kind: HealthProblem.Kind
     /// Tells it from others of its kind, and stays while its words change.
     package var subject: String
     /// What is wrong, and then what to do.
@@ -16,7 +16,7 @@ package struct Symptom: Hashable, Sendable {
     var age = Duration.zero
 
     /// - Parameter subject: nil: the text, which has to stay the same then.
-    package init(_ kind: Trouble.Kind, _ text: String, about subject: String? = nil, age: Duration = .zero) {
+    package init(_ kind: HealthProblem.Kind, _ text: String, about subject: String? = nil, age: Duration = .zero) {
         self.kind = kind
         self.subject = subject ?? text
         self.text = text

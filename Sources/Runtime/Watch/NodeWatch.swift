@@ -172,7 +172,7 @@ struct NodeWatch {
         var symptoms = obstacles(sight)
         symptoms += certificates.problems.map { Symptom(.certificate, $0) }
         let twin = "another process had this node's identity: its machine or database was copied, and the log says more"
-        let others: [(kind: Trouble.Kind, subject: String, text: String?)] = [
+        let others: [(kind: HealthProblem.Kind, subject: String, text: String?)] = [
             (.other, "twin", hadTwin ? twin : nil),
             (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", sight.unfitting),
             (.unapplied, "held", sight.refusal), (.differingRows, "open", sight.audit.openText),

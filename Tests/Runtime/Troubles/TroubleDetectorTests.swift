@@ -7,8 +7,8 @@ import Testing
 
 @testable import PatinaRuntime
 
-@Suite struct TroubleDetectorTests {
-    private let settings = TroubleSettings()
+@Suite struct HealthDetectorTests {
+    private let settings = HealthSettings()
 
     // MARK: Disk
 
@@ -22,7 +22,7 @@ import Testing
     /// The minutes of five hours at which a disk is named.
     private func filling(_ megabytes: (Int) -> Int) -> [Int] {
         var watch = DiskWatch()
-        return (0..<300).filter { !watch.look(free: UInt64(megabytes($0)) << 20, of: "/a", settings, now: troubleTime($0 * 60)).isEmpty }
+        return (0..<300).filter { !watch.look(free: UInt64(megabytes($0)) << 20, of: "/a", settings, now: instantAt($0 * 60)).isEmpty }
     }
 
     @Test("disk: one that fills is named after an hour, and no more when that has stopped")
@@ -72,10 +72,10 @@ import Testing
         #expect(leads.symptom(among: members, now: .zero)?.text.contains("writes of host-1 are dated 30 s ahead") == true)
         leads.note(actors[1], by: .seconds(30), now: .zero)
         #expect(leads.symptom(among: members, now: .zero)?.text.contains("find which of these clocks") == true)
-        for actor in actors { leads.note(actor, by: .seconds(30), now: troubleTime(10)) }
-        let text = leads.symptom(among: members, now: troubleTime(609))?.text ?? ""
+        for actor in actors { leads.note(actor, by: .seconds(30), now: instantAt(10)) }
+        let text = leads.symptom(among: members, now: instantAt(609))?.text ?? ""
         #expect(text.contains("set the clock of this host") && !text.contains("\(actors[ClockLeads.limit])"))
-        #expect(leads.symptom(among: members, now: troubleTime(610)) == nil)
+        #expect(leads.symptom(among: members, now: instantAt(610)) == nil)
     }
 
     // MARK: Behind
@@ -102,12 +102,12 @@ import Testing
     // MARK: Tables
 
     /// The hours of four days at which a table is named.
-    private func growing(_ settings: TroubleSettings = TroubleSettings(), hasCaughtUp: Bool = true, _ rows: (Int) -> Int) -> [Int] {
+    private func growing(_ settings: HealthSettings = HealthSettings(), hasCaughtUp: Bool = true, _ rows: (Int) -> Int) -> [Int] {
         var watch = GrowthWatch()
         return (0..<96).filter { hour in
             var table = NodeReading.Table(name: "Events")
             table.rows = UInt64(rows(hour))
-            return !watch.look(at: [table], hasCaughtUp: hasCaughtUp, settings, now: troubleTime(hour * 3_600)).isEmpty
+            return !watch.look(at: [table], hasCaughtUp: hasCaughtUp, settings, now: instantAt(hour * 3_600)).isEmpty
         }
     }
 
@@ -138,7 +138,7 @@ import Testing
         return looks.enumerated().map { number, look in
             var subscription = NodeReading.Subscription(id: "a", sql: "SELECT 1")
             (subscription.listeners, subscription.backlog, subscription.stalled) = (1, look.backlog, .seconds(look.stalled))
-            return !watch.look(at: [subscription], awake: .seconds(awake), settings, now: troubleTime(number * 30)).isEmpty
+            return !watch.look(at: [subscription], awake: .seconds(awake), settings, now: instantAt(number * 30)).isEmpty
         }
     }
 

@@ -10,9 +10,9 @@ import Testing
 @testable import PatinaRuntime
 
 /// So many seconds after the origin.
-func troubleTime(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
+func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
-@Suite struct TroubleBookTests {
+@Suite struct HealthProblemTrackerTests {
     private final class Lines: Sendable {
         let all = Mutex<[String]>([])
     }
@@ -27,22 +27,22 @@ func troubleTime(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("troubles: one that comes and goes begins once, and ends when it has stayed away")
     func flapping() {
-        var book = TroubleBook(calm: .seconds(5))
+        var book = HealthProblemTracker(calm: .seconds(5))
         for second in 0..<20 {
-            book.enter(second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: troubleTime(second), wall: 1_000 + Int64(second), logger)
-            #expect(book.troubles == [Trouble(.disk, "full", since: 1_000)])
+            book.enter(second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
+            #expect(book.healthProblems == [HealthProblem(.disk, "full", since: 1_000)])
         }
-        book.enter([], now: troubleTime(22), wall: 0, logger)
-        #expect(book.troubles == [])
+        book.enter([], now: instantAt(22), wall: 0, logger)
+        #expect(book.healthProblems == [])
         #expect(logged == ["disk trouble: full", "disk trouble is over"])
     }
 
     @Test("troubles: figures are renewed once a minute, and other words at once")
     func steadiness() {
-        var book = TroubleBook(calm: .seconds(5))
+        var book = HealthProblemTracker(calm: .seconds(5))
         let texts = [(0, "9 left"), (30, "10 left"), (60, "7 left"), (61, "6 left"), (62, "none left")].map { second, text in
-            book.enter([Symptom(.disk, text, about: "room")], now: troubleTime(second), wall: 0, logger)
-            return book.troubles.map(\.text)
+            book.enter([Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
+            return book.healthProblems.map(\.text)
         }
         #expect(texts == [["9 left"], ["9 left"], ["7 left"], ["7 left"], ["none left"]])
         #expect(logged.count == 1)
@@ -50,71 +50,71 @@ func troubleTime(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("troubles: one that is only counted now is not said to be over")
     func displaced() {
-        var book = TroubleBook(calm: .zero)
+        var book = HealthProblemTracker(calm: .zero)
         let all = (0..<12).map { Symptom(.cutOff, "host-\($0)") }
-        book.enter([all[11]], now: troubleTime(0), wall: 0, logger)
-        book.enter(Symptom.limited(all, more: "more"), now: troubleTime(1), wall: 0, logger)
-        #expect(book.troubles.count == Symptom.namedLimit + 1 && book.troubles.last?.text == "more: 2")
+        book.enter([all[11]], now: instantAt(0), wall: 0, logger)
+        book.enter(Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
+        #expect(book.healthProblems.count == Symptom.namedLimit + 1 && book.healthProblems.last?.text == "more: 2")
         #expect(!logged.contains("cut_off trouble is over"))
     }
 
     @Test("troubles: being alone is a problem at once, and a trouble only some time after a start or a standstill")
     func loneliness() {
-        var watch = TroubleWatch(TroubleSettings(), now: .zero, logger: logger)
-        func isTrouble(at second: Int, isAlone: Bool = true) -> Bool {
-            let problems = watch.take(TroubleWatch.Look(at: troubleTime(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
+        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        func isReported(at second: Int, isAlone: Bool = true) -> Bool {
+            let problems = watch.take(HealthMonitor.Look(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
             #expect(problems == (isAlone ? ["x"] : []))
-            return !watch.troubles.isEmpty
+            return !watch.healthProblems.isEmpty
         }
-        #expect([0, 5, 10].map { isTrouble(at: $0) } == [false, false, true])
-        #expect([15, 20].map { isTrouble(at: $0, isAlone: false) } == [true, false])
-        #expect([300, 305, 310].map { isTrouble(at: $0) } == [false, false, true])
+        #expect([0, 5, 10].map { isReported(at: $0) } == [false, false, true])
+        #expect([15, 20].map { isReported(at: $0, isAlone: false) } == [true, false])
+        #expect([300, 305, 310].map { isReported(at: $0) } == [false, false, true])
     }
 
     @Test("troubles: a look that was overtaken, or is of a node that has left, begins none")
     func stale() {
-        var watch = TroubleWatch(TroubleSettings(), now: .zero, logger: logger)
-        _ = watch.take(TroubleWatch.Look(at: troubleTime(2), wall: 0))
-        _ = watch.take(TroubleWatch.Look(at: troubleTime(1), wall: 0, symptoms: [Symptom(.other, "x")]))
-        _ = watch.take(TroubleWatch.Look(at: troubleTime(3), wall: 0, symptoms: [Symptom(.other, "x")], hasLeft: true))
-        #expect(watch.troubles == [] && logged == [])
+        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        _ = watch.take(HealthMonitor.Look(at: instantAt(2), wall: 0))
+        _ = watch.take(HealthMonitor.Look(at: instantAt(1), wall: 0, symptoms: [Symptom(.other, "x")]))
+        _ = watch.take(HealthMonitor.Look(at: instantAt(3), wall: 0, symptoms: [Symptom(.other, "x")], hasLeft: true))
+        #expect(watch.healthProblems == [] && logged == [])
     }
 
     @Test("troubles: mended rows are named for a while after each mending")
     func mended() {
-        var watch = TroubleWatch(TroubleSettings(), now: .zero, logger: logger)
+        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         let looks: [(Int, UInt64)] = [(0, 0), (5, 2), (604, 2), (605, 2), (610, 3)]
-        #expect(looks.map { watch.take(TroubleWatch.Look(at: troubleTime($0), wall: 0, mended: $1)).count } == [0, 1, 1, 0, 1])
+        #expect(looks.map { watch.take(HealthMonitor.Look(at: instantAt($0), wall: 0, mended: $1)).count } == [0, 1, 1, 0, 1])
     }
 
     @Test("troubles: tables are read seldom, but at every turn while one is named")
     func purge() {
-        var watch = TroubleWatch(TroubleSettings(), now: .zero, logger: logger)
-        _ = watch.take(TroubleWatch.Look(at: .zero, wall: 0))
+        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        _ = watch.take(HealthMonitor.Look(at: .zero, wall: 0))
         func wantsMore(after rows: Int, hour: Int) -> Bool {
             var table = NodeReading.Table(name: "events")
             table.rows = UInt64(rows)
-            watch.take(tables: [table], now: troubleTime(hour * 3_600))
-            return watch.wantsTables(now: troubleTime(hour * 3_600 + 30))
+            watch.take(tables: [table], now: instantAt(hour * 3_600))
+            return watch.wantsTables(now: instantAt(hour * 3_600 + 30))
         }
         #expect((0...24).filter { wantsMore(after: 100_000 * $0, hour: $0) } == [24])
         #expect(!wantsMore(after: 5, hour: 25))
-        #expect(watch.wantsTables(now: troubleTime(26 * 3_600)))
+        #expect(watch.wantsTables(now: instantAt(26 * 3_600)))
     }
 
     @Test("troubles: a runtime logs one although nobody asks, and tells it with those of the doors")
     func runtime() async throws {
         let directory = try TemporaryDirectory()
         var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.troubles.freeBytes = 1 << 60
-        configuration.troubles.behind = .seconds(1)
+        configuration.healthSettings.freeBytes = 1 << 60
+        configuration.healthSettings.behind = .seconds(1)
         let runtime = try await NodeRuntime.start(configuration, logger: logger)
         try await eventually("the log has it") { logged.contains { $0.hasPrefix("disk trouble: the disk of") } }
-        runtime.countAmongTroubles { [Symptom(.certificate, "it ends")] }
-        let troubles = await runtime.troubles()
-        #expect(troubles.map(\.kind) == [.disk, .certificate] && troubles.allSatisfy { $0.since != nil })
+        runtime.addHealthCheck { [Symptom(.certificate, "it ends")] }
+        let healthProblems = await runtime.healthProblems()
+        #expect(healthProblems.map(\.kind) == [.disk, .certificate] && healthProblems.allSatisfy { $0.since != nil })
         #expect(await runtime.status()?.problems.count == 2)
         await runtime.shutdown()
-        #expect(await runtime.troubles() == [])
+        #expect(await runtime.healthProblems() == [])
     }
 }

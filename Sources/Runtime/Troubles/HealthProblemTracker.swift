@@ -3,7 +3,7 @@ import PatinaLogging
 import PatinaProtocol
 
 /// Makes troubles of symptoms: knows since when each is there, tells the log when it begins and ends, and keeps its words steady.
-struct TroubleBook {
+struct HealthProblemTracker {
     /// Every member hears of every change of a text, so the figures in one are renewed no more often.
     static let figuresPause = Duration.seconds(60)
 
@@ -24,12 +24,12 @@ struct TroubleBook {
 
     init(calm: Duration) { self.calm = calm }
 
-    var troubles: [Trouble] { entries.map { Trouble($0.symptom.kind, $0.symptom.text, since: $0.since) } }
+    var healthProblems: [HealthProblem] { entries.map { HealthProblem($0.symptom.kind, $0.symptom.text, since: $0.since) } }
 
     /// - Parameters:
     ///   - wall: milliseconds since 1970.
     ///   - doubted: a kind of which none begins now.
-    mutating func enter(_ symptoms: [Symptom], doubting doubted: Trouble.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger) {
+    mutating func enter(_ symptoms: [Symptom], doubting doubted: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger) {
         for index in entries.indices { entries[index].missed = entries[index].missed ?? now }
         for symptom in symptoms {
             if let index = entries.firstIndex(where: { $0.symptom.kind == symptom.kind && $0.symptom.subject == symptom.subject }) {

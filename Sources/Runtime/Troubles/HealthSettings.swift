@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// From where on something is a trouble: `[troubles]` of an agent.
-package struct TroubleSettings: Hashable, Sendable {
+package struct HealthSettings: Hashable, Sendable {
     /// With less room the disk is nearly full.
     package var freeBytes: UInt64 = 256 << 20
     /// A disk that will be full so soon is named; zero: none is.

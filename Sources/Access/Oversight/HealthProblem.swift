@@ -1,5 +1,5 @@
 /// Something that an operator should look at.
-package struct Trouble: Hashable, Sendable {
+package struct HealthProblem: Hashable, Sendable {
     /// The raw values are labels of metrics and words of JSON: they stay.
     package enum Kind: String, CaseIterable, Sendable {
         case certificate
@@ -30,7 +30,7 @@ package struct Trouble: Hashable, Sendable {
 }
 
 /// A backend that knows its troubles by kind.
-package protocol TroubleSource: AgentBackend {
+package protocol HealthProblemSource: AgentBackend {
     /// All of this host at present, those of the doors included.
-    func troubles() async -> [Trouble]
+    func healthProblems() async -> [HealthProblem]
 }

@@ -3,7 +3,7 @@ import PatinaLogging
 import PatinaProtocol
 
 /// All that finds troubles over time, and the book of them. It has no loop, no lock and no clock.
-struct TroubleWatch {
+struct HealthMonitor {
     /// What is seen at one moment.
     struct Look: Sendable {
         var at: Instant
@@ -25,9 +25,9 @@ struct TroubleWatch {
     /// A look that is so late shows that the process stood still.
     static let lateness = Duration.seconds(5)
 
-    private let settings: TroubleSettings
+    private let settings: HealthSettings
     private let logger: Logger
-    private var book: TroubleBook
+    private var book: HealthProblemTracker
     private var disk = DiskWatch()
     private var jumps = ClockJumps()
     private var behind = BehindWatch()
@@ -45,14 +45,14 @@ struct TroubleWatch {
     /// When the process was started, or went on.
     private var woke: Instant
 
-    init(_ settings: TroubleSettings, now: Instant, logger: Logger) {
+    init(_ settings: HealthSettings, now: Instant, logger: Logger) {
         self.settings = settings
         self.logger = logger
-        book = TroubleBook(calm: settings.period)
+        book = HealthProblemTracker(calm: settings.period)
         (looked, woke, tablesRead) = (now, now, now)
     }
 
-    var troubles: [Trouble] { book.troubles }
+    var healthProblems: [HealthProblem] { book.healthProblems }
 
     /// - Returns: `problems`: the sentences of this moment, with today's figures and without any patience.
     mutating func take(_ look: Look) -> [String] {

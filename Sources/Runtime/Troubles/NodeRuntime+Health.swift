@@ -6,11 +6,11 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Holds the `TroubleWatch` of a runtime for any thread, and adds to a look what the node's loop does not know.
-final class TroubleKeeper: Sendable {
+/// Holds the `HealthMonitor` of a runtime for any thread, and adds to a look what the node's loop does not know.
+final class SharedHealthMonitor: Sendable {
     struct Others { var symptoms: @Sendable () -> [Symptom] = { [] } }
 
-    let watch: Mutex<TroubleWatch>
+    let watch: Mutex<HealthMonitor>
     /// What the doors have to say.
     let others = Mutex(Others())
     let schemaFailure = Mutex<SchemaFailure?>(nil)
@@ -18,13 +18,13 @@ final class TroubleKeeper: Sendable {
     private let path: String?
 
     init(_ configuration: RuntimeConfiguration, watchdog: Watchdog, logger: Logger) {
-        watch = Mutex(TroubleWatch(configuration.troubles, now: .now, logger: logger))
+        watch = Mutex(HealthMonitor(configuration.healthSettings, now: .now, logger: logger))
         self.watchdog = watchdog
         path = if case .file(let path) = configuration.location { path } else { nil }
     }
 
     @discardableResult
-    func take(_ look: TroubleWatch.Look) -> (problems: [String], freeBytes: UInt64?) {
+    func take(_ look: HealthMonitor.Look) -> (problems: [String], freeBytes: UInt64?) {
         var look = look
         // Its seconds change, and nothing else.
         look.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
@@ -35,30 +35,30 @@ final class TroubleKeeper: Sendable {
     }
 }
 
-extension NodeRuntime: TroubleSource {
-    package func troubles() async -> [Trouble] {
-        guard let look = await ask({ $0.lookForTroubles() }) ?? nil else { return [] }
-        troubleKeeper.take(look)
-        return troubleKeeper.watch.withLock { $0.troubles }
+extension NodeRuntime: HealthProblemSource {
+    package func healthProblems() async -> [HealthProblem] {
+        guard let look = await ask({ $0.sampleHealth() }) ?? nil else { return [] }
+        healthMonitor.take(look)
+        return healthMonitor.watch.withLock { $0.healthProblems }
     }
 
     /// From now on these count among the troubles of this host. `symptoms` is called often, on any thread, and must not block.
-    package func countAmongTroubles(_ symptoms: @escaping @Sendable () -> [Symptom]) {
-        troubleKeeper.others.withLock { $0.symptoms = symptoms }
+    package func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {
+        healthMonitor.others.withLock { $0.symptoms = symptoms }
     }
 
     /// Looks at subscriptions, and seldom at tables, which may have to be counted for it. Ends with the node.
     ///
     /// All else is looked at for what the other members are told, so the log hears of a trouble also when nobody asks.
-    func keepReadingForTroubles() {
-        let settings = driver.configuration.troubles
+    func startHealthSampling() {
+        let settings = driver.configuration.healthSettings
         Task { [weak self] in
             while (try? await Task.sleep(for: settings.readingPeriod)) != nil, let self, await ask({ $0.running != nil }) == true {
                 let followed = await subscriptions.loads().queries.map { NodeReading.Subscription($0) }
-                troubleKeeper.watch.withLock { $0.take(subscriptions: followed, now: .now) }
-                guard troubleKeeper.watch.withLock({ $0.wantsTables(now: .now) }) else { continue }
+                healthMonitor.watch.withLock { $0.take(subscriptions: followed, now: .now) }
+                guard healthMonitor.watch.withLock({ $0.wantsTables(now: .now) }) else { continue }
                 let tables = await census.tables()
-                troubleKeeper.watch.withLock { $0.take(tables: tables, now: .now) }
+                healthMonitor.watch.withLock { $0.take(tables: tables, now: .now) }
             }
         }
     }
@@ -66,11 +66,11 @@ extension NodeRuntime: TroubleSource {
 
 extension NodeDriver {
     /// Nil when the driver does not run.
-    func lookForTroubles() -> TroubleWatch.Look? {
+    func sampleHealth() -> HealthMonitor.Look? {
         lookAtCertificates()
         guard let watch else { return nil }
         let (sight, now, wallClock) = (self.sight, Instant.now, configuration.store.wallClock)
-        var look = TroubleWatch.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
+        var look = HealthMonitor.Look(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumps.read(wallClock))
         // These begin with "the table NAME".
         look.symptoms = (running?.writer.pauseProblems ?? []).map { text in
             Symptom(.other, text, about: text.split(separator: " ").prefix(3).joined(separator: " "))

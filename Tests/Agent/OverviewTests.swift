@@ -122,7 +122,9 @@ import Testing
     func alone() {
         var own = Self.host(1)
         own.obstacles = ["no other member answers: the network is down"]
-        let healthProblems = [HealthProblem(.cutOff, "host-2 is down since noon", since: 1), HealthProblem(.cutOff, own.obstacles[0], since: 2)]
+        let healthProblems = [
+            HealthProblem(.cutOff, "host-2 is down since noon", since: 1), HealthProblem(.cutOff, own.obstacles[0], since: 2),
+        ]
         let view = Self.overview([own, Self.host(2, .down)], healthProblems: healthProblems)
         #expect(Self.kinds(view) == ["cut_off", "down"])
         #expect(view["hosts"]?.array?.first?["problems"] == .array([.healthProblem(healthProblems[1])]))

@@ -36,7 +36,11 @@ package struct LagTotal: Hashable, Sendable {
 extension MemberCondition {
     /// Its problems. A kind of a later build is `other`.
     package var healthProblems: [HealthProblem] {
-        get { problems.map { HealthProblem(.init(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64(clamping: $0.since) : nil) } }
+        get {
+            problems.map {
+                HealthProblem(.init(rawValue: $0.kind) ?? .other, $0.text, since: $0.since > 0 ? Int64(clamping: $0.since) : nil)
+            }
+        }
         set { problems = newValue.map { Problem(kind: $0.kind.rawValue, text: $0.text, since: UInt64(clamping: $0.since ?? 0)) } }
     }
 }

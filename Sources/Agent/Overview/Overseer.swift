@@ -24,7 +24,8 @@ struct Overseer: Sendable {
         var overview = ClusterOverview(time: unixMilliseconds(), status: status)
         async let reading = Self.patiently { await (backend as? any ReadingSource)?.reading() }
         async let unapplied = status.heldValues + status.waitingVersions == 0 ? [] : Self.patiently { await unappliedGroups() }
-        overview.healthProblems = await (backend as? any HealthProblemSource)?.healthProblems() ?? status.problems.map { HealthProblem(.other, $0) }
+        overview.healthProblems =
+            await (backend as? any HealthProblemSource)?.healthProblems() ?? status.problems.map { HealthProblem(.other, $0) }
         overview.reports = await reports(withLags: withLags)
         overview.certificates = certificates()
         overview.lastAudit = status.audit.lastPass.map { overview.time - (Instant.now - $0).milliseconds }

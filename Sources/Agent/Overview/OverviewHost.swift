@@ -30,7 +30,9 @@ struct OverviewHost: Sendable {
     var label: String { member.attributes.host ?? "\(member.record.address)" }
 
     /// How much is too much, each host judges by its own configuration.
-    var isBehind: Bool { member.state.isPresent && (report.condition?.hasCaughtUp == false || healthProblems.contains { $0.kind == .behind }) }
+    var isBehind: Bool {
+        member.state.isPresent && (report.condition?.hasCaughtUp == false || healthProblems.contains { $0.kind == .behind })
+    }
 
     var health: Health {
         if isGone { return .gone }
@@ -105,6 +107,7 @@ extension JSONValue {
     static func inSeconds(_ duration: Duration?) -> JSONValue { duration.map { .real(Double($0.nanoseconds / 1_000) / 1e6) } ?? .null }
 
     static func healthProblem(_ healthProblem: HealthProblem) -> JSONValue {
-        .members(("kind", .string(healthProblem.kind.rawValue)), ("text", .string(healthProblem.text)), ("since", .maybe(healthProblem.since)))
+        .members(
+            ("kind", .string(healthProblem.kind.rawValue)), ("text", .string(healthProblem.text)), ("since", .maybe(healthProblem.since)))
     }
 }

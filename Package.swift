@@ -215,7 +215,7 @@ let package = Package(
             swiftSettings: strict),
         .testTarget(name: "LiveTests", dependencies: ["PatinaLive", "PatinaSim"], path: "Tests/Live", swiftSettings: strict),
         .testTarget(name: "CommandLineTests", dependencies: ["PatinaCommandLine"], path: "Tests/CommandLine", swiftSettings: strict),
-        .testTarget(name: "RepositoryTests", path: "Tests/Repository", swiftSettings: strict),
+        .testTarget(name: "RepositoryTests", path: "Tests/Repository", exclude: ["Layers.txt"], swiftSettings: strict),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -66,7 +66,7 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON"], path: "Sources/Access",
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"], path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",
@@ -94,7 +94,7 @@ let package = Package(
         .target(
             name: "PatinaConsul",
             dependencies: [
-                "PatinaProtocol", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaServices",
+                "PatinaProtocol", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaAccess", "PatinaServices",
             ],
             path: "Sources/Consul", swiftSettings: strict),
         .target(

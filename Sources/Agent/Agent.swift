@@ -7,17 +7,6 @@ import PatinaStore
 
 /// A node with everything that its users touch: the HTTP API and the admin socket.
 public struct Agent: Sendable {
-    /// Where an agent listens; ports that were 0 in the configuration are the ones that the system chose.
-    public struct Addresses: Hashable, Sendable {
-        public var api: [Address] = []
-        /// The Unix socket of the HTTP API, if there is one.
-        public var apiSocket: String?
-        public var gossip: Address
-        public var adminSocket: String
-        /// Those of the other doors that are open, by their names in the log: `consul`, `dns`, `metrics`.
-        public var others: [String: Address] = [:]
-    }
-
     /// Starts the node. Throws `StoreError`, `AgentError`, or what the node says.
     typealias NodeStarter = @Sendable (AgentConfiguration, Logger) async throws -> any AgentNode
 
@@ -25,7 +14,7 @@ public struct Agent: Sendable {
     /// The file that the configuration came from: it is read again on SIGHUP and `patina reload`. Nil: nothing is.
     public var configurationFile: String?
     /// Told once, when everything listens.
-    public var onReady: @Sendable (Addresses) -> Void = { _ in }
+    public var onReady: @Sendable (AgentAddresses) -> Void = { _ in }
     /// Signals that end the agent gracefully.
     public var signals: [CInt] = [SIGTERM, SIGINT]
     /// The whole of a shutdown; what is not finished then is cut short.
@@ -117,9 +106,9 @@ public struct Agent: Sendable {
     private func serve(_ node: any AgentNode, until end: OneShot<Void>, _ reloader: Reloader, ending: () -> Void) async throws {
         let notifier = SystemdNotifier(environment: environment)
         let configuration = configuration.withOwnToken
-        let doors: AgentDoors
+        let listeners: AgentListeners
         do {
-            doors = try await AgentDoors.open(node, configuration, file: configurationFile, log)
+            listeners = try await AgentListeners.open(node, configuration, file: configurationFile, log)
         } catch {
             ending()
             await node.shutdown()
@@ -128,22 +117,22 @@ public struct Agent: Sendable {
         let templates: AgentTemplates
         let consul: Task<Void, Never>?
         do throws(AgentError) {
-            consul = try configuration.copyConsul(doors.addresses, log.logger(label: "patina.consul"))
+            consul = try configuration.copyConsul(listeners.addresses, log.logger(label: "patina.consul"))
             templates = try AgentTemplates.start(
-                configuration, doors.addresses, doors.tokens, node.quarantine, log.logger(label: "patina.templates"))
+                configuration, listeners.addresses, listeners.tokens, node.quarantine, log.logger(label: "patina.templates"))
         } catch {
             ending()
-            await doors.close()
+            await listeners.close()
             throw error
         }
-        doors.configuration.afterwards { templates.lookAgain() }
-        doors.report(templates)
-        reloader.begin { [logger] in await doors.reload(logger) }
-        announce(doors.addresses, node.actor, notifier)
+        listeners.configuration.afterwards { templates.lookAgain() }
+        listeners.report(templates)
+        reloader.begin { [logger] in await listeners.reload(logger) }
+        announce(listeners.addresses, node.actor, notifier)
         MappedCode.letGo()
         let watchdog = notifier.feedWatchdog {
             await node.ping()
-            await doors.ping()
+            await listeners.ping()
         }
         let failure = await failure(of: node, until: end)
         watchdog?.cancel()
@@ -159,11 +148,11 @@ public struct Agent: Sendable {
             notifier.send("STATUS=the database failed: \(failure)")
         }
         if failure != .identityTaken { notifier.send("STOPPING=1") }
-        await doors.close()
+        await listeners.close()
         if let failure { throw AgentError.storageFailed(path: configuration.database.path, reason: failure.description) }
     }
 
-    private func announce(_ addresses: Addresses, _ actor: ActorID, _ notifier: SystemdNotifier) {
+    private func announce(_ addresses: AgentAddresses, _ actor: ActorID, _ notifier: SystemdNotifier) {
         let api = addresses.api.map(\.description) + (addresses.apiSocket.map { ["unix:\($0)"] } ?? [])
         var metadata: Logger.Metadata = [
             "actor": "\(actor)", "api": "\(api.joined(separator: ","))", "gossip": "\(addresses.gossip)", "admin": addresses.adminSocket,

@@ -8,11 +8,11 @@ import PatinaWeb
 ///
 /// It is called where connections are served, so nothing here waits: data comes back on the threads that have it.
 final class APIHandler: AnyThreadHandler {
-    let backend: any AgentBackend
-    /// The same, where there are named tokens and it can hold them to their rights.
-    let restricting: (any Restricting)?
-    /// The same for transactions without a named token: the log of writes tells those with the token for everything from those without.
-    let usualWriter: any AgentBackend
+    let backend: any ClientAccess
+    /// For reads without a named token.
+    let unrestrictedSQL: any SQLAccess
+    /// For transactions without a named token. The write log distinguishes the shared token from no token.
+    let defaultWriter: any SQLAccess
     let authorization: Authorization
     private let hasNamedTokens: Bool
     let limits: HTTPLimits
@@ -27,15 +27,15 @@ final class APIHandler: AnyThreadHandler {
     let overview: SharedAnswer<ClusterAnswer>?
 
     init(
-        backend: any AgentBackend, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
+        backend: any ClientAccess, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
         problems: @escaping @Sendable () -> [String] = { [] }, overview: SharedAnswer<ClusterAnswer>? = nil
     ) {
         self.overview = overview
         self.problems = problems
         self.backend = backend
-        hasNamedTokens = authorization.tokens != nil
-        restricting = hasNamedTokens ? backend as? any Restricting : nil
-        usualWriter = authorization.isOpen ? backend : (backend as? any Restricting)?.restricted(to: .everything) ?? backend
+        hasNamedTokens = authorization.authenticator.hasNamedTokens
+        unrestrictedSQL = backend.sql(for: .anonymous)
+        defaultWriter = backend.sql(for: authorization.authenticator.isOpen ? .anonymous : .sharedToken)
         self.authorization = authorization
         self.limits = limits
         self.crossOrigin = crossOrigin
@@ -72,7 +72,7 @@ final class APIHandler: AnyThreadHandler {
         guard let route else { return .refuse(Response(status: 404)) }
         if head.method == .options { return .refuse(.allowing(route.methods, status: 204)) }
         guard let operation = route.operation(head.method) else { return .refuse(.allowing(route.methods)) }
-        if case .named(let bearer) = verdict, let refusal = refusal(of: bearer, at: route) { return .refuse(refusal) }
+        if case .named(let bearer) = verdict, let refusal = route.need.refusal(of: bearer.rights) { return .refuse(refusal) }
         guard operation.body != nil else { return .read(bodyLimit: limits.inlineBytes) }
         guard head.hasContentType("application/json") || Self.isJSON(head.contentType) else {
             return .refuse(.text(415, "the body must be JSON, with the header content-type: application/json"))
@@ -125,7 +125,7 @@ final class APIHandler: AnyThreadHandler {
         case .everything: return nil
         case .refused(let refusal): return refusal
         case .named(let bearer):
-            if let refusal = refusal(of: bearer, at: route) { return refusal }
+            if let refusal = route.need.refusal(of: bearer.rights) { return refusal }
             call.bearer = bearer
             // A transaction that has begun is answered: its client has to know whether it was committed.
             let never: TokenBearer.Watch = { _ in {} }

@@ -4,12 +4,10 @@ import PatinaWeb
 /// Who may ask: the endpoint that a request names, and its bearer token. Applies to every route, and to paths that are none.
 struct Authorization: Sendable {
     var endpointName: String?
-    var bearerToken: String?
-    /// With them a token is demanded, also when there is none.
-    var tokens: (any TokenSource)?
+    var authenticator = Authenticator()
 
     enum Verdict {
-        /// It has the token for everything, or none is demanded.
+        /// The request has the shared token, or no token is required.
         case everything
         case named(TokenBearer)
         case refused(Response)
@@ -23,23 +21,15 @@ struct Authorization: Sendable {
         }
         let given = head.authorization
         guard given.count <= 1 else { return .refused(.text(400, "more than one authorization header")) }
-        guard let header = given.first else { return isOpen ? .everything : .refused(.unauthorized) }
-        let parts = header.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: false)
-        // As in Corrosion, also when no token is wanted: a header of another scheme is a mistake.
-        guard parts.count == 2, parts[0].lowercased() == "bearer", let token = parts.last?.drop(while: { $0 == " " }), !token.isEmpty else {
+        guard let header = given.first else { return authenticator.isOpen ? .everything : .refused(.unauthorized) }
+        // As in Corrosion, a header of another scheme is an error even when no token is required.
+        guard let token = Authenticator.bearerToken(in: header) else {
             return .refused(.text(400, "the authorization header must be: Bearer TOKEN"))
         }
-        if isOpen { return .everything }
-        if let bearerToken, Self.isEqual(Array(token.utf8), Array(bearerToken.utf8)) { return .everything }
-        return tokens?.bearer(of: String(token)).map { .named($0) } ?? .refused(.unauthorized)
-    }
-
-    var isOpen: Bool { bearerToken == nil && tokens == nil }
-
-    /// Takes the same time wherever the difference is.
-    private static func isEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
-        var difference = UInt8(left.count == right.count ? 0 : 1)
-        for index in right.indices { difference |= right[index] ^ (index < left.count ? left[index] : 0) }
-        return difference == 0
+        switch authenticator.authenticate(token: token) {
+        case .anonymous, .unrestricted: return .everything
+        case .named(let bearer): return .named(bearer)
+        case nil: return .refused(.unauthorized)
+        }
     }
 }

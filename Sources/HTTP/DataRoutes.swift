@@ -32,7 +32,7 @@ extension APIHandler {
         guard !statements.isEmpty else { return exchange.respond(transactionFailure(400, "at least 1 statement is required")) }
         guard limit.enter() else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
-        let writer = call.bearer == nil ? usualWriter : node(for: call)
+        let writer = call.bearer == nil ? defaultWriter : sql(for: call)
         let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, turn, share] result in
             defer { withExtendedLifetime(turn) {} }
             limit.leave()
@@ -57,23 +57,23 @@ extension APIHandler {
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
         let versions = try query.seenVersions()
-        let backend = node(for: call)
+        let access = sql(for: call)
         guard limit.enter() else { return exchange.respond(.overloaded) }
         guard versions.isEmpty else {
             let task = Task {
-                guard await backend.waitUntilSeen(versions, patience: (timeout ?? limits.queryTimeout) ?? DurableWait.longestPatience)
+                guard await access.waitUntilSeen(versions, timeout: (timeout ?? limits.queryTimeout) ?? DurableWait.longestPatience)
                 else {
                     limit.leave()
                     return exchange.respond(
                         .error(503, "what `after` names has not arrived here: try again later, or at the node that wrote it"))
                 }
                 let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
-                exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
+                exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
             }
             return exchange.onGone { task.cancel() }
         }
         let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
-        exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
+        exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
     }
 
     /// Answers once others have the transaction as well. It is committed here, so the status is 200 whatever they say.
@@ -84,7 +84,7 @@ extension APIHandler {
             // Of nothing everybody has all.
             var confirmation = ConfirmedVersion(version: 0, holders: [], missing: [])
             if let version = outcome.version {
-                confirmation = await backend.confirm(version, by: wait.wanted, isRegional: wait.isRegional, patience: wait.patience)
+                confirmation = await defaultWriter.confirm(version, by: wait.wanted, isRegional: wait.isRegional, timeout: wait.patience)
             }
             let isEnough = outcome.version == nil || wait.isEnough(confirmation)
             exchange.respond(.json(200, encode(outcome, blobs, time: start.duration(to: .now), (confirmation, isEnough))))

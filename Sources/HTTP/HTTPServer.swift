@@ -12,7 +12,7 @@ public final class HTTPServer: Sendable {
         public var identity: ServerIdentity?
         public var endpointName: String?
         public var bearerToken: String?
-        /// Named tokens, beside `bearerToken` or alone. They need a backend that is `Restricting`.
+        /// Named tokens, beside `bearerToken` or alone.
         package var tokens: (any TokenSource)?
         public var limits = HTTPLimits()
         /// Names under which clients on the same host may call it beside its own, for those of a proxy; `*`: all. They matter on loopback
@@ -35,7 +35,7 @@ public final class HTTPServer: Sendable {
     private let server: WebServer
 
     /// - Parameter loop: serves the connections; not the one that drives the node. Must outlive the server.
-    public init(_ configuration: Configuration, backend: any AgentBackend, loop: EventLoop, logger: Logger) {
+    package init(_ configuration: Configuration, backend: any ClientAccess, loop: EventLoop, logger: Logger) {
         let names = ServerNames(
             own: configuration.hostNames, allowed: configuration.allowedHosts, setting: "api.allowed_hosts",
             identity: configuration.identity)
@@ -46,11 +46,12 @@ public final class HTTPServer: Sendable {
     }
 
     /// What answers the requests, for whoever has connections of another kind.
-    package static func makeHandler(_ configuration: Configuration, backend: any AgentBackend) -> some WebHandler {
+    package static func makeHandler(_ configuration: Configuration, backend: any ClientAccess) -> some WebHandler {
         APIHandler(
             backend: backend,
             authorization: Authorization(
-                endpointName: configuration.endpointName, bearerToken: configuration.bearerToken, tokens: configuration.tokens),
+                endpointName: configuration.endpointName, 
+                authenticator: Authenticator(sharedToken: configuration.bearerToken, namedTokens: configuration.tokens)),
             limits: configuration.limits,
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),

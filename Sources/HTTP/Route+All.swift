@@ -100,7 +100,7 @@ extension Route {
             if let rights = call.bearer?.rights, let refusal = RouteNeed.read.refusal(of: rights, tables: tables.tables) {
                 return call.exchange.respond(refusal)
             }
-            call.answer { [node = api.node(for: call)] in await api.tableStatsReply(tables, from: node) }
+            call.answer { [node = api.sql(for: call)] in await api.tableStatsReply(tables, from: node) }
         })
 
     private static let health = Route(

@@ -54,7 +54,7 @@ final class Route: Sendable {
         let limit: ConcurrencyLimit
         /// Of a large body; to be kept until it is answered.
         let turn: Turns.Turn?
-        /// Nil: its sender may do everything. Else tables are to be asked through `APIHandler.node(for:)`.
+        /// Nil: its sender may do everything. Else tables are to be asked through `APIHandler.sql(for:)`.
         var bearer: TokenBearer?
 
         /// The last part of the path, for routes that have a name there.

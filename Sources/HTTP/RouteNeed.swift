@@ -45,16 +45,6 @@ extension Response {
 }
 
 extension APIHandler {
-    /// The node as far as the sender of a request may use it.
-    func node(for call: Route.Call) -> any AgentBackend {
-        guard let rights = call.bearer?.rights else { return backend }
-        guard let restricting else { preconditionFailure("a named token was let in although nothing holds it to its rights") }
-        return restricting.restricted(to: rights)
-    }
-
-    /// Nil when the bearer of a named token may ask a route.
-    func refusal(of bearer: TokenBearer, at route: Route) -> Response? {
-        guard restricting != nil else { return .error(403, "this node cannot hold the token \(bearer.rights.name) to its rights") }
-        return route.need.refusal(of: bearer.rights)
-    }
+    /// SQL access with the rights of the request's sender.
+    func sql(for call: Route.Call) -> any SQLAccess { call.bearer.map { backend.sql(for: .named($0)) } ?? unrestrictedSQL }
 }

@@ -37,14 +37,14 @@ extension APIHandler {
         // What is no status is as none, as with Corrosion.
         let status = Int(try query.unsigned("failure_status", upTo: 65_535) ?? 503)
         let failure = (200...599).contains(status) ? status : 503
-        guard let status = await backend.status() else { return .error(failure, "the node is shutting down") }
+        guard let status = await backend.snapshot() else { return .error(failure, "the node is shutting down") }
 
         var isHealthy = true
         let queue = UInt64(max(0, status.queueLength))
         if let gaps, Int64(clamping: status.gaps) > gaps { isHealthy = false }
         if let maximumQueue, queue > maximumQueue { isHealthy = false }
         if let lag, status.lagSeconds > lag, lagQueue.map({ queue > $0 }) ?? true { isHealthy = false }
-        let response = JSONValue.object(AgentMeasure.members(AgentMeasure.health, of: status))
+        let response = JSONValue.object(StatusMetric.members(StatusMetric.health, of: status))
         return .json(isHealthy ? 200 : failure, JSONValue.members(("response", response)).json())
     }
 
@@ -56,13 +56,13 @@ extension APIHandler {
 
     /// How the node is, in numbers and in sentences. Always 200: whoever wants a verdict asks for the health.
     func statusReply() async -> Response {
-        guard let status = await backend.status() else { return .error(503, "the node is shutting down") }
-        var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + AgentMeasure.members(AgentMeasure.status, of: status)
+        guard let status = await backend.snapshot() else { return .error(503, "the node is shutting down") }
+        var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + StatusMetric.members(StatusMetric.status, of: status)
         members.append(JSONValue.Member("problems", .array((status.problems + problems()).map { .string($0) })))
         return .json(200, JSONValue.object(members).json())
     }
 
-    func tableStatsReply(_ request: TableStatsRequest, from node: any AgentBackend) async -> Response {
+    func tableStatsReply(_ request: TableStatsRequest, from node: any SQLAccess) async -> Response {
         var total: Int64 = 0
         var invalid: [String] = []
         do throws(StoreError) {
@@ -81,7 +81,7 @@ extension APIHandler {
     }
 
     /// Nil when there is no such table.
-    private func rowCount(of table: String, at node: any AgentBackend) async throws(StoreError) -> Int64? {
+    private func rowCount(of table: String, at node: any SQLAccess) async throws(StoreError) -> Int64? {
         guard try await hasTable(table) else { return nil }
         guard case .integer(let count) = try await first(Statement("SELECT count(*) FROM \(quoted(table))"), at: node) else { return nil }
         return count
@@ -90,10 +90,10 @@ extension APIHandler {
     /// Whatever the rights: to be asked only of names that the caller may know.
     func hasTable(_ name: String) async throws(StoreError) -> Bool {
         let question = Statement("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?1", .positional([.text(name)]))
-        return try await first(question, at: backend) != nil
+        return try await first(question, at: unrestrictedSQL) != nil
     }
 
-    private func first(_ statement: Statement, at node: any AgentBackend) async throws(StoreError) -> Value? {
+    private func first(_ statement: Statement, at node: any SQLAccess) async throws(StoreError) -> Value? {
         let rows = try await node.query(statement, timeout: limits.queryTimeout)
         var found: Value?
         while let batch = try await rows.next() { found = found ?? batch.first?.first }

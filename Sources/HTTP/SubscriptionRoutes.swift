@@ -30,7 +30,7 @@ extension APIHandler {
         }
         let answer = SubscriptionAnswer(
             to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat)
-        exchange.onGone(node(for: call).subscribe(request, into: answer))
+        exchange.onGone(sql(for: call).subscribe(request, into: answer))
     }
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
@@ -72,7 +72,7 @@ extension APIHandler {
         if let rights = call.bearer?.rights, let refusal = RouteNeed.follow.refusal(of: rights, tables: tables.sorted()) {
             return exchange.respond(refusal)
         }
-        let backend = node(for: call)
+        let access = sql(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
         let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat)
         Task {
@@ -80,7 +80,7 @@ extension APIHandler {
                 for table in tables.sorted() where try await !hasTable(table) {
                     return answer.refuse("no such table: \(table)", code: "no_such_table")
                 }
-                exchange.onGone(try await backend.followChanges(after: last, into: answer))
+                exchange.onGone(try await access.subscribeToChanges(after: last, into: answer))
             } catch {
                 answer.refuse(error.isFatal ? .storage(error.description) : .unavailable(error.description))
             }
@@ -90,6 +90,6 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
+        call.exchange.onGone(sql(for: call).subscribe(toTable: call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
     }
 }

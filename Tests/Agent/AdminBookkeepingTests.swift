@@ -51,7 +51,7 @@ struct AdminBookkeepingTests {
             let logger = quietLog.logger(label: "test")
             let node = try await NodeRuntime.start(configuration, logger: logger)
             let socket = AdminSocket(
-                path: "\(directory)/admin.sock", backend: node, log: quietLog, schemaPaths: [], cluster: 0, logger: logger)
+                path: "\(directory)/admin.sock", backend: node, log: quietLog, schemaPaths: [], logger: logger)
             var client = AdminClient(path: socket.path)
             client.dialect = .corrosion
             var failure: (any Error)?

@@ -119,11 +119,13 @@ struct AdminSocketTests {
         allowDestructiveSchema: Bool = false, directory: String = "a/b",
         _ body: (AdminClient) async throws -> Void
     ) async throws {
-        try await withTemporaryDirectory { root in
+        var backend = backend
+        backend.cluster = 3
+        try await withTemporaryDirectory { [backend] root in
             let path = "\(root)/\(directory)/admin.sock"
             let socket = AdminSocket(
                 path: path, backend: backend, log: log, schemaPaths: schemaPaths,
-                allowDestructiveSchema: allowDestructiveSchema, cluster: 3, logger: quietLog.logger(label: "test"))
+                allowDestructiveSchema: allowDestructiveSchema, logger: quietLog.logger(label: "test"))
             try socket.start()
             var client = AdminClient(path: path)
             client.timeout = .seconds(20)
@@ -160,7 +162,7 @@ struct AdminSocketTests {
         backend.knownMembers = [member(other, .alive, .microseconds(1_500)), member(backend.actor, .left, nil)]
         var needs = IntervalSet(3...5)
         needs.insert(9)
-        backend.reportedStatus = AgentStatus(
+        backend.reportedStatus = TelemetrySnapshot(
             actor: backend.actor, waitingVersions: 4,
             progress: [
                 .init(actor: other, head: 10, needs: needs, partials: [7]),
@@ -307,7 +309,7 @@ struct AdminSocketTests {
             let path = "\(root)/admin.sock"
             func makeSocket() -> AdminSocket {
                 AdminSocket(
-                    path: path, backend: ScriptedBackend(), log: quietLog, schemaPaths: [], cluster: 0,
+                    path: path, backend: ScriptedBackend(), log: quietLog, schemaPaths: [],
                     logger: quietLog.logger(label: "test"))
             }
             makeFile(path, Array("precious".utf8))
@@ -370,7 +372,7 @@ struct AdminSocketTests {
     @Test("admin socket: a path that is too long is refused")
     func longPath() async {
         let socket = AdminSocket(
-            path: "/tmp/" + String(repeating: "x", count: 120), backend: ScriptedBackend(), log: quietLog, schemaPaths: [], cluster: 0,
+            path: "/tmp/" + String(repeating: "x", count: 120), backend: ScriptedBackend(), log: quietLog, schemaPaths: [],
             logger: quietLog.logger(label: "test"))
         #expect(throws: AgentError.self) { try socket.start() }
         await socket.stop()

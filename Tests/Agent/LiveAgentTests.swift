@@ -26,7 +26,7 @@ struct LiveAgentTests {
         return configuration
     }
 
-    private func withAgent(_ configuration: AgentConfiguration, _ body: @escaping @Sendable (Agent.Addresses) async throws -> Void)
+    private func withAgent(_ configuration: AgentConfiguration, _ body: @escaping @Sendable (AgentAddresses) async throws -> Void)
         async throws
     {
         var agent = Agent(configuration: configuration, log: quietLog, environment: [:])

@@ -9,7 +9,7 @@ import Testing
 @Suite struct MetricsTests {
     private static let own = ActorID(high: 1, low: 1)
 
-    private func lines(_ facts: ScrapeFacts) -> Set<Substring> { Set(PrometheusMetric.text(facts).split(separator: "\n")) }
+    private func lines(_ facts: Scrape) -> Set<Substring> { Set(PrometheusMetric.text(facts).split(separator: "\n")) }
 
     private func parse(_ lines: String, as dialect: Dialect = .patina) throws -> AgentConfiguration {
         let text = "[db]\npath = 'a'\n[gossip]\naddr = '127.0.0.1:1'\nplaintext = true\n[api]\naddr = '127.0.0.1:2'\n" + lines
@@ -34,12 +34,13 @@ import Testing
         var scattered = IntervalSet(1...2)
         scattered.insert(7...9)
         let needs = [scattered, IntervalSet(1...10), IntervalSet(1...100), IntervalSet(1...3_000_000_000)]
-        let progress = zip(actors, needs).map { AgentStatus.Progress(actor: $0, head: $1.max ?? 0, needs: $1, partials: []) }
-        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own, aliveMembers: 2, gaps: 7, progress: progress))
-        facts.members = zip([Self.own] + actors, [Member.State.alive, .alive, .down, .left]).map { actor, state in
+        let progress = zip(actors, needs).map { TelemetrySnapshot.Progress(actor: $0, head: $1.max ?? 0, needs: $1, partials: []) }
+        var facts = Scrape(status: TelemetrySnapshot(actor: Self.own, aliveMembers: 2, gaps: 7, progress: progress))
+        facts.status.members = zip([Self.own] + actors, [Member.State.alive, .alive, .down, .left]).map { actor, state in
             Member(record: MemberRecord(actor: actor, address: loopback, generation: 1), incarnation: 0, state: state)
         }
-        facts.figures.bufferedChanges = [actors[0]: 300]
+        facts.status.metrics = NodeMetrics()
+        facts.status.metrics?.bufferedChanges = [actors[0]: 300]
         let expected: Set<Substring> = [
             #"corro_db_gaps_sum{peer_state="Alive"} 5"#, #"corro_db_gaps_sum{peer_state="Suspect"} 0"#,
             #"corro_db_gaps_sum{peer_state="Down"} 110"#, #"corro_db_gaps_sum{peer_state="orphan"} 3000000000"#,
@@ -53,9 +54,12 @@ import Testing
 
     @Test("metrics: a node that is behind without gaps says what it lacks")
     func firstLoad() {
-        var (facts, condition) = (ScrapeFacts(status: AgentStatus(actor: Self.own)), MemberCondition())
+        var (facts, condition) = (Scrape(status: TelemetrySnapshot(actor: Self.own)), MemberCondition())
         (condition.behind, condition.missingVersions) = (.seconds(30), 12_345)
-        facts.condition = condition
+        let record = MemberRecord(actor: Self.own, address: loopback, generation: 1)
+        var host = HostReport(MemberReport(Member(record: record, incarnation: 0, state: .alive)))
+        (host.isSelf, host.condition) = (true, condition)
+        facts.status.hosts = [host]
         #expect(lines(facts).contains("patina_missing_versions 12345"))
     }
 
@@ -68,8 +72,9 @@ import Testing
 
     @Test("metrics: buckets hold all that is within their bound, the bound included")
     func histogram() {
-        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own))
-        for lag in [Duration.zero, .seconds(1), .milliseconds(1_500), .seconds(61)] { facts.figures.commitLag.record(lag) }
+        var facts = Scrape(status: TelemetrySnapshot(actor: Self.own))
+        facts.status.metrics = NodeMetrics()
+        for lag in [Duration.zero, .seconds(1), .milliseconds(1_500), .seconds(61)] { facts.status.metrics?.commitLag.record(lag) }
         let name = "corro_agent_changes_commit_lag_seconds"
         let buckets = [("0.001", 1), ("0.2", 1), ("1", 2), ("2", 3), ("60", 3), ("+Inf", 4)].map { "\(name)_bucket{le=\"\($0)\"} \($1)" }
         #expect(Set((buckets + ["\(name)_sum 63.5", "\(name)_count 4"]).map { $0[...] }).subtracting(lines(facts)) == [])
@@ -77,8 +82,8 @@ import Testing
 
     @Test("metrics: no name of a table ends its label or its line")
     func escaping() {
-        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own))
-        facts.tables = [NodeReading.Table(name: "a\"\u{301}} 1\r\nb\\")]
+        var facts = Scrape(status: TelemetrySnapshot(actor: Self.own))
+        facts.tables = [DatabaseStatistics.Table(name: "a\"\u{301}} 1\r\nb\\")]
         let expected = Array("\npatina_table_changes_total{table=\"a\\\"\u{301}} 1\r\\nb\\\\\"} 0\n".utf8)
         #expect(Array(PrometheusMetric.text(facts).utf8).firstRange(of: expected) != nil)
     }
@@ -88,7 +93,7 @@ import Testing
         var labels = ScrapeLabels(tables: BoundedLabel(limit: 2))
         func told(_ names: String...) -> [String] {
             let tables = names.map { name in
-                var table = NodeReading.Table(name: name)
+                var table = DatabaseStatistics.Table(name: name)
                 table.rows = 10
                 return table
             }
@@ -112,7 +117,7 @@ import Testing
 
     @Test("metrics: every summary has a sum and a count, also for a region without recent writes")
     func summaries() {
-        var facts = ScrapeFacts(status: AgentStatus(actor: Self.own), memoryLimits: [], process: nil)
+        var facts = Scrape(status: TelemetrySnapshot(actor: Self.own), memoryLimits: [], process: nil)
         facts.lags = [("east", .seconds(1), .seconds(2))]
         facts.lagTotals = [("east", LagTotal(count: 3, sum: .milliseconds(4_500))), ("idle", LagTotal(count: 1, sum: .seconds(7)))]
         let lines = PrometheusMetric.text(of: PrometheusMetric.all.filter { $0.kind == .summary }, facts).split(separator: "\n")

@@ -32,24 +32,26 @@ import Testing
     }
 
     private static func overview(_ reports: [HostReport], healthProblems: [HealthProblem] = []) -> JSONValue {
-        ClusterOverview(time: now, status: AgentStatus(actor: actor(1)), reports: reports, healthProblems: healthProblems).json
+        var status = TelemetrySnapshot(actor: actor(1))
+        (status.hosts, status.healthProblems) = (reports, healthProblems)
+        return ClusterOverview(time: now, status: status).json
     }
 
     @Test("overview: a token sees keys, reasons and queries only of tables that it may read")
     func rights() {
-        var (audit, status, reading) = (AuditStatus(), AgentStatus(actor: Self.actor(1)), NodeReading())
+        var (audit, status, reading) = (AuditStatus(), TelemetrySnapshot(actor: Self.actor(1)), DatabaseStatistics())
         var groups: [JSONValue] = []
         for table in ["mine", "other"] {
             audit.add(AuditStatus.Finding(table: table, key: PackedKey.encode([.text("\(table)-audited")])))
             groups.append(.members(("table", .string(table)), ("reason", .string("\(table)-why")), ("first_key", .string("\(table)-held"))))
         }
         for tables in [["mine"], ["mine", "other"], []] {
-            var subscription = NodeReading.Subscription(id: "\(tables.count)", sql: tables.count == 1 ? "mine-query" : "other-query")
+            var subscription = DatabaseStatistics.Subscription(id: "\(tables.count)", sql: tables.count == 1 ? "mine-query" : "other-query")
             subscription.tables = tables
             reading.subscriptions.append(subscription)
         }
-        status.audit = audit
-        let overview = ClusterOverview(time: Self.now, status: status, reading: reading, unapplied: groups)
+        (status.audit, status.database) = (audit, reading)
+        let overview = ClusterOverview(time: Self.now, status: status, unapplied: groups)
         func shown(reading tables: Rights.Tables) -> [String] {
             var rights = Rights(name: "token")
             (rights.administers, rights.read) = (true, tables)
@@ -75,13 +77,14 @@ import Testing
     @Test("overview: a copy that this host takes is told with its giver, and how much has come")
     func copy() {
         let hosts = [Self.host(1), Self.host(2)]
-        var status = AgentStatus(actor: Self.actor(1))
+        var status = TelemetrySnapshot(actor: Self.actor(1))
         func told() -> [String] {
-            let view = ClusterOverview(time: Self.now, status: status, reports: hosts).json
+            status.hosts = hosts
+            let view = ClusterOverview(time: Self.now, status: status).json
             return StatusText(view, width: nil, showsAll: false).lines.filter { $0.contains("copy") }
         }
         #expect(told() == [])
-        status.copy = IncomingCopy(giver: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
+        status.copy = IncomingSnapshot(giver: Address(ipv4: 0x0A00_0002, port: 4_001), databaseBytes: 4 << 30, bytes: 300 << 20)
         #expect(told() == ["This host takes a copy of the database from host-2: 300 MiB so far, of a database of 4.0 GiB."])
         status.copy?.isInstalling = true
         #expect(told() == ["This host installs a copy of the database from host-2 (300 MiB). Its own transactions wait for that."])
@@ -204,13 +207,13 @@ import Testing
         var backend = ScriptedBackend()
         backend.actor = Self.actor(1)
         backend.knownMembers = [Self.host(1), Self.host(2)].map(\.member.member)
-        backend.reportedStatus?.problems = ["something is odd"]
+        backend.reportedStatus?.healthProblems = [HealthProblem(.other, "something is odd")]
         backend.reportedStatus?.heldValues = 3
         backend.onQuery = { (_, _) async throws(StoreError) in throw .interrupted }
-        let view = try #require(await Overseer(backend: backend).overview(withLags: false)).json
+        let view = try #require(await ClusterStatusCollector(backend: backend).overview(withLags: false)).json
         #expect(Self.kinds(view) == ["other"] && Self.healths(view) == ["warning", "ok"] && view["database"] == .null)
         #expect(view["unapplied"]?["refused"]?.integer == 3 && view["unapplied"]?["groups"] == .null)
         backend.reportedStatus = nil
-        #expect(await Overseer(backend: backend).overview(withLags: false) == nil)
+        #expect(await ClusterStatusCollector(backend: backend).overview(withLags: false) == nil)
     }
 }

@@ -41,8 +41,10 @@ import Testing
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
         let message = Array("n=user,r=rOprNGfwEbeRWgbNEkqO,r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,c=biws,r=\(nonce)".utf8)
         let proof = try #require(Base64.decoded(Array("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=".utf8)))
-        #expect(Digests.hash(zip(proof, Digests.keyed(message, by: verifier.storedKey)).map { $0 ^ $1 }) == verifier.storedKey)
-        #expect(Base64.text(Digests.keyed(message, by: verifier.serverKey)) == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+        let signature = verifier.serverSignature(forProof: proof, authMessage: message)
+        #expect(signature.map { Base64.text($0) } == "6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
+        #expect(verifier.serverSignature(forProof: proof, authMessage: message + [0]) == nil)
+        #expect(verifier.serverSignature(forProof: proof + [0], authMessage: message) == nil)
         #expect(verifier.description == Self.pencil && ScramVerifier(Self.pencil) == verifier)
         #expect(verifier.accepts(Array("pencil".utf8)) && !verifier.accepts(Array("pencik".utf8)))
     }

@@ -29,45 +29,25 @@ private struct FakeTokens: TokenSource {
         }
         return TokenBearer(rights) { [lease] in lease.watch($0) }
     }
+
+    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)? { nil }
 }
 
 /// Gives `held` to all named tokens, and answers everything else by `whole`.
-private struct TwoBackends: Restricting {
+private struct TwoBackends: ClientAccess {
     var whole = ScriptedBackend()
     var held = ScriptedBackend()
 
-    func restricted(to rights: Rights) -> any AgentBackend { held }
-
     var actor: ActorID { whole.actor }
-    func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
-        try await whole.transact(statements, timeout: timeout)
-    }
-    func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {
-        try await whole.query(statement, timeout: timeout)
-    }
-    func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
-        whole.subscribe(request, into: sink)
-    }
-    func follow(_ table: String, into sink: any TableSink) -> @Sendable () -> Void { whole.follow(table, into: sink) }
-    func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
-        try await whole.followChanges(after: last, into: sink)
-    }
-    func confirm(_ version: UInt64, by: ConfirmationRequest.Wanted, isRegional: Bool, patience: Duration) async -> ConfirmedVersion {
-        whole.confirmation
-    }
-    func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool { true }
+    func sql(for principal: Principal) -> any SQLAccess { if case .named = principal { held } else { whole } }
     func hasCaughtUp() async -> Bool { true }
-    func members() async -> [Member] { [] }
-    func status() async -> AgentStatus? { whole.reportedStatus }
-    func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport { SchemaReport() }
-    func rejoin() async {}
-    func closeConnections() async {}
+    func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? { whole.reportedStatus }
 }
 
 @Suite struct NamedTokenRoutesTests {
     private let tokens = FakeTokens()
 
-    private func serve(_ backend: any AgentBackend, everything: String? = nil, _ body: (_ url: String) async throws -> Void) async throws {
+    private func serve(_ backend: any ClientAccess, everything: String? = nil, _ body: (_ url: String) async throws -> Void) async throws {
         let configuration = configured { ($0.tokens, $0.bearerToken) = (tokens, everything) }
         let server = HTTPServer(configuration, backend: backend, loop: .shared, logger: quietLog.logger(label: "test"))
         do { try await body("http://\(try server.start(on: loopback))") } catch { Issue.record(error) }
@@ -171,14 +151,6 @@ private struct TwoBackends: Restricting {
                 let answer = try await ask(.post, "\(url)/v1/\(path)", body, as: token)
                 #expect(answer.status == 403 && answer.json?["error"]?.string?.contains("the token \(token) may not use pay") == true)
             }
-        }
-    }
-
-    @Test("named tokens: a node that cannot hold them to their rights refuses them")
-    func unable() async throws {
-        try await serve(ScriptedBackend(), everything: "all") { (url) throws in
-            #expect(try await ask(.post, "\(url)/v1/queries", #""x""#, as: "read").status == 403)
-            #expect(try await ask(.post, "\(url)/v1/queries", #""x""#, as: "all").status == 200)
         }
     }
 

@@ -18,9 +18,9 @@ import Testing
     @Test("measures: the documentation has their table, and no name stands twice")
     func measures() throws {
         let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/http-api.md")
-        let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(AgentMeasure.table)
-        #expect(isThere, "write this:\n\(AgentMeasure.table)")
-        let names = AgentMeasure.members(AgentMeasure.status, of: AgentStatus(actor: ActorID(high: 1, low: 1))).map(\.key)
+        let isThere = try String(contentsOf: page.standardized, encoding: .utf8).contains(StatusMetric.table)
+        #expect(isThere, "write this:\n\(StatusMetric.table)")
+        let names = StatusMetric.members(StatusMetric.status, of: TelemetrySnapshot(actor: ActorID(high: 1, low: 1))).map(\.key)
         #expect(Set(names).count == names.count && names.contains("audit"))
     }
 

@@ -208,7 +208,7 @@ struct RoutesTests {
         ])
     func health(query: String, status: Int) async throws {
         var backend = ScriptedBackend()
-        backend.reportedStatus = AgentStatus(
+        backend.reportedStatus = TelemetrySnapshot(
             actor: backend.actor, aliveMembers: 3, gaps: 2, queueLength: 7, heldValues: 3, lag99: .milliseconds(250))
         try await withServer(backend) { url in
             let answer = try await send(.get, url + "/v1/health" + query)

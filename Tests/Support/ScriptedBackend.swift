@@ -7,11 +7,12 @@ import Synchronization
 /// A node of closures: small, in memory, and answering what a test wants.
 ///
 /// Unless told otherwise it accepts every transaction, and answers a query with one row: the values of its parameters.
-public struct ScriptedBackend: AgentBackend {
+public struct ScriptedBackend: NodeAccess, SQLAccess {
     public var actor = ActorID(high: 0x1122_3344_5566_7788, low: 0x99AA_BBCC_DDEE_FF00)
     public var gossipAddress = Address(ipv4: 0x7F00_0001, port: 4_001)
-    public var reportedStatus: AgentStatus?
+    public var reportedStatus: TelemetrySnapshot?
     public var knownMembers: [Member] = []
+    public var cluster: UInt16 = 0
     public let record = Record()
 
     public var onTransact: @Sendable ([Statement], Duration?) async throws(StoreError) -> TransactionOutcome = {
@@ -46,7 +47,7 @@ public struct ScriptedBackend: AgentBackend {
         return nil
     }
 
-    public init() { reportedStatus = AgentStatus(actor: actor, aliveMembers: 3) }
+    public init() { reportedStatus = TelemetrySnapshot(actor: actor, aliveMembers: 3) }
 
     /// What was asked of the backend.
     public final class Record: Sendable {
@@ -83,6 +84,8 @@ public struct ScriptedBackend: AgentBackend {
         public init(_ mutex: consuming sending Mutex<Value>) { self.mutex = mutex }
     }
 
+    package func sql(for principal: Principal) -> any SQLAccess { self }
+
     public func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
         record.transactions.withLock { $0.append((statements, timeout)) }
         return try await onTransact(statements, timeout)
@@ -97,21 +100,33 @@ public struct ScriptedBackend: AgentBackend {
         onSubscribe(request, sink)
     }
 
-    public func follow(_ table: String, into sink: any TableSink) -> @Sendable () -> Void { onFollow(table, sink) }
+    public func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void { onFollow(table, sink) }
 
-    public func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
+    public func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         onFollowChanges(last, sink)
         return {}
     }
 
     public func confirm(
-        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, patience: Duration
+        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion { confirmation }
-    public func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool { hasSeen }
+    public func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool { hasSeen }
     public func hasCaughtUp() async -> Bool { isCaughtUp }
 
-    public func members() async -> [Member] { knownMembers }
-    public func status() async -> AgentStatus? { reportedStatus }
+    package func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? {
+        guard var snapshot = reportedStatus else { return nil }
+        if sections.contains(.members) { snapshot.members = knownMembers }
+        if sections.contains(.hosts) {
+            snapshot.hosts = knownMembers.map { member in
+                var host = HostReport(MemberReport(member))
+                host.isSelf = member.record.actor == actor
+                return host
+            }
+        }
+        return snapshot
+    }
+
+    package func memberReports() async -> [MemberReport] { knownMembers.map { MemberReport($0) } }
 
     public func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport {
         record.schemas.withLock { $0.append(files) }
@@ -126,4 +141,22 @@ public struct ScriptedBackend: AgentBackend {
         record.shutdowns.withLock { $0 += 1 }
         await onShutdown()
     }
+
+    // MARK: Commands that need a real node, against which they are tested
+
+    private static let unscripted = StoreError.closed
+
+    package var quarantinedItems: [QuarantinedItem] { [] }
+    package func releaseFromQuarantine(_ id: String?) async throws(StoreError) -> [QuarantinedItem] { [] }
+    package func beginAudit() async {}
+    package func reloadDictionaries() async throws(DictionaryError) -> Int { 0 }
+    package func tableSpreads() async throws(StoreError) -> [TableSpread] { [] }
+    package func subscriptionSummaries() async throws(StoreError) -> (summaries: [SubscriptionSummary], file: String?) { ([], nil) }
+    package func setCluster(_ cluster: UInt16) async throws(StoreError) { throw Self.unscripted }
+    package func treePlace() async throws(StoreError) -> TreePlace { throw Self.unscripted }
+    package func setPaused(_ isPaused: Bool, table: String, host: String) async throws(StoreError) -> UInt64? { throw Self.unscripted }
+    package func ledger() async throws(StoreError) -> VersionLedger { throw Self.unscripted }
+    package func ledgers() async throws(StoreError) -> (node: VersionLedger, stored: VersionLedger) { throw Self.unscripted }
+    package func reconcileLedger() async throws(StoreError) { throw Self.unscripted }
+    package func mergeBuffered(_ actor: ActorID, version: UInt64) async throws(StoreError) -> BufferedOutcome { throw Self.unscripted }
 }

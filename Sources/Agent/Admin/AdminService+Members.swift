@@ -48,21 +48,16 @@ extension AdminService {
     }
 
     /// See `AdminCommand.allMembers`.
-    func allMembers() async -> [AdminResponse] { await Overseer(backend: backend).hosts().map { .json($0.json) } + [.success] }
+    func allMembers() async -> [AdminResponse] { await ClusterStatusCollector(backend: backend).hosts().map { .json($0.json) } + [.success] }
 
     /// Other members are not asked how long writes take to get to them: monitors send this all the time.
     func overview() async -> [AdminResponse] {
-        let overseer = Overseer(backend: backend, certificates: { [certificates] in certificates?.inUse ?? [] })
-        return await overseer.overview(withLags: false).map { [.json($0.json), .success] } ?? [.shuttingDown]
-    }
-
-    private func reports() async -> [MemberReport] {
-        if let node = backend as? any NodeAdministration { return await node.memberReports() }
-        return await backend.members().map { MemberReport($0) }
+        let statusCollector = ClusterStatusCollector(backend: backend, certificates: { [certificates] in certificates?.inUse ?? [] })
+        return await statusCollector.overview(withLags: false).map { [.json($0.json), .success] } ?? [.shuttingDown]
     }
 
     private func reports(in dialect: Dialect) async -> [MemberReport] {
-        await reports().filter { report in
+        await backend.memberReports().filter { report in
             switch dialect {
             case .patina: report.standing == .remembered
             case .corrosion: report.standing != .unheard && report.member.record.actor != backend.actor
@@ -76,7 +71,7 @@ extension AdminService {
 
     private func clusterID(of report: MemberReport) -> JSONValue {
         if case .leftBehind(let cluster) = report.standing { return .integer(Int64(cluster)) }
-        return .integer(Int64((backend as? any NodeAdministration)?.cluster ?? cluster))
+        return .integer(Int64(backend.cluster))
     }
 
     private var memberID: JSONValue { member.map { .integer(Int64($0)) } ?? .null }

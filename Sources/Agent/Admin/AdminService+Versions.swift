@@ -12,9 +12,9 @@ extension AdminService {
     // MARK: What is here
 
     func syncState(in dialect: Dialect) async -> [AdminResponse] {
-        guard let status = await backend.status() else { return [.shuttingDown] }
+        guard let status = await backend.snapshot() else { return [.shuttingDown] }
         // Patina names the versions that are here in part, Corrosion what they lack.
-        let ledger = dialect == .corrosion ? try? await (backend as? any NodeAdministration)?.ledger() : nil
+        let ledger = dialect == .corrosion ? try? await backend.ledger() : nil
         func ranges(_ set: IntervalSet) -> JSONValue {
             .array(set.ranges.map { .members(("start", .unsigned($0.lowerBound)), ("end", .unsigned($0.upperBound))) })
         }
@@ -39,7 +39,7 @@ extension AdminService {
             .init("actor_id", .string(status.actor.description)), .init("heads", .object(heads)), .init("need", .object(needs)),
             .init("partial_need", .object(partials)), .init("last_cleared_ts", .null),
         ]
-        if dialect == .patina { members.append(.init(AgentMeasure.waitingForSchema.name, AgentMeasure.waitingForSchema.value(status))) }
+        if dialect == .patina { members.append(.init(StatusMetric.waitingForSchema.name, StatusMetric.waitingForSchema.value(status))) }
         return [.json(.object(members)), .success]
     }
 
@@ -60,7 +60,7 @@ extension AdminService {
         } catch {
             return [.failure(error.description)]
         }
-        guard let status = await backend.status() else { return [.shuttingDown] }
+        guard let status = await backend.snapshot() else { return [.shuttingDown] }
         let progress = status.progress.first { $0.actor == actor }
         guard progress != nil || actor == status.actor else {
             return [.failure(dialect == .corrosion ? "unknown actor id: \(actor.hexadecimal)" : "no version of \(actor) is known here")]
@@ -75,7 +75,7 @@ extension AdminService {
         let statement = Statement(
             "SELECT \(selection) WHERE site_id = ?1 AND db_version = ?2",
             .positional([.blob(actor.bytes), .integer(Int64(clamping: version))]))
-        let batches = try await backend.query(statement, timeout: Self.patience)
+        let batches = try await backend.sql(for: .anonymous).query(statement, timeout: Self.patience)
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }
         return rows
@@ -116,9 +116,9 @@ extension AdminService {
     /// Gaps are not stored here, and so never in pieces. What can be mended is a node that believes in others than its database has.
     func reconcileGaps(in dialect: Dialect) async -> [AdminResponse] {
         await administering { node throws(StoreError) in
-            let (began, before) = (Instant.now, await node.status()?.progress ?? [])
+            let (began, before) = (Instant.now, await node.snapshot()?.progress ?? [])
             try await node.reconcileLedger()
-            let (took, after) = (Instant.now - began, await node.status()?.progress ?? [])
+            let (took, after) = (Instant.now - began, await node.snapshot()?.progress ?? [])
             var gaps: [ActorID: (before: Int, after: Int)] = [:]
             for each in before where !each.needs.isEmpty { gaps[each.actor, default: (0, 0)].before = each.needs.ranges.count }
             for each in after where !each.needs.isEmpty { gaps[each.actor, default: (0, 0)].after = each.needs.ranges.count }

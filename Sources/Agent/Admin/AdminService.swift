@@ -8,7 +8,7 @@ import PatinaWeb
 
 /// Carries out the commands of the admin socket. Each yields any number of frames, the last of which says how it went.
 struct AdminService: Sendable {
-    let backend: any AgentBackend
+    let backend: any NodeAccess
     /// What is registered at this host; nil: nothing can be.
     var registry: ServiceRegistry?
     let log: AgentLog
@@ -16,8 +16,6 @@ struct AdminService: Sendable {
     let schemaPaths: [String]
     /// `db.allow_destructive_schema`
     let allowDestructiveSchema: Bool
-    /// `gossip.cluster_id`, for a backend that cannot be moved to another.
-    let cluster: UInt16
     /// `gossip.member_id`: that of every member that this agent knows.
     var member: UInt16?
     /// The configuration has `[gossip.broadcast.plumtree]`. Corrosion tells of trees only then.
@@ -57,7 +55,7 @@ struct AdminService: Sendable {
             return [.info("all connections to other nodes are closed; new ones follow"), .success]
         case .audit(let begin):
             if begin { await backend.beginAudit() }
-            guard let status = await backend.status() else { return [.shuttingDown] }
+            guard let status = await backend.snapshot() else { return [.shuttingDown] }
             return [.json(describeAudit(status)), .success]
         case .syncState: return await syncState(in: dialect)
         case .checkBookkeeping: return await checkBookkeeping(in: dialect)
@@ -99,11 +97,10 @@ struct AdminService: Sendable {
         return frames.last == .success ? [.info(line), .success] : frames.suffix(1)
     }
 
-    /// For what a real node alone can answer.
-    func administering(_ body: (any NodeAdministration) async throws(StoreError) -> [AdminResponse]) async -> [AdminResponse] {
-        guard let node = backend as? any NodeAdministration else { return [.failure("this node cannot be asked that")] }
+    /// Runs a command and turns a `StoreError` into a failure response.
+    func administering(_ body: (any NodeAccess) async throws(StoreError) -> [AdminResponse]) async -> [AdminResponse] {
         do throws(StoreError) {
-            return try await body(node)
+            return try await body(backend)
         } catch {
             return [error == .closed ? .shuttingDown : .failure(error.description)]
         }
@@ -111,7 +108,7 @@ struct AdminService: Sendable {
 
     private func reloadDictionaries(in dialect: Dialect) async -> [AdminResponse] {
         await administering { node in
-            do throws(DictionaryFault) {
+            do throws(DictionaryError) {
                 let count = try await node.reloadDictionaries()
                 let line =
                     switch dialect {
@@ -179,13 +176,13 @@ struct AdminService: Sendable {
         return "applied \(files) schema file\(files == 1 ? "" : "s"); \(changes)"
     }
 
-    private func describeAudit(_ status: AgentStatus) -> JSONValue {
+    private func describeAudit(_ status: TelemetrySnapshot) -> JSONValue {
         let audit = status.audit
         let open = audit.unresolved.map { finding in
             JSONValue.members(
                 ("table", .string(finding.table)), ("key", .string(finding.keyText)), ("cause", .string(finding.cause.rawValue)))
         }
-        var members = AgentMeasure.audit.map { $0.member(of: status) }
+        var members = StatusMetric.audit.map { $0.member(of: status) }
         members.insert(JSONValue.Member("table", .string(audit.table)), at: 2)
         return .object(members + [JSONValue.Member("open", .array(open))])
     }

@@ -42,9 +42,9 @@ public final class AdminSocket: Sendable {
 
     /// - Parameter databasePath: the database that snapshots are taken of; nil: none are.
     init(
-        path: String, backend: any AgentBackend, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
+        path: String, backend: any NodeAccess, registry: ServiceRegistry? = nil, log: AgentLog, databasePath: String? = nil,
         schemaPaths: [String],
-        allowDestructiveSchema: Bool = false, cluster: UInt16, member: UInt16? = nil, asksForPlumtree: Bool = false,
+        allowDestructiveSchema: Bool = false, member: UInt16? = nil, asksForPlumtree: Bool = false,
         certificates: CertificateKeeper? = nil, configuration: ConfigurationReload? = nil, tokens: TokenKeeper? = nil, logger: Logger
     ) {
         self.path = path
@@ -52,7 +52,7 @@ public final class AdminSocket: Sendable {
         self.logger = logger
         service = AdminService(
             backend: backend, registry: registry, log: log, schemaPaths: schemaPaths, allowDestructiveSchema: allowDestructiveSchema,
-            cluster: cluster, member: member, asksForPlumtree: asksForPlumtree, certificates: certificates, configuration: configuration,
+            member: member, asksForPlumtree: asksForPlumtree, certificates: certificates, configuration: configuration,
             tokens: tokens)
     }
 

@@ -1,6 +1,5 @@
 import PatinaAccess
 import PatinaJSON
-import PatinaRuntime
 import PatinaStore
 
 /// What is asked about work that has crashed the agent (`docs/internals/quarantine.md`).
@@ -28,13 +27,12 @@ public enum QuarantineOrder: Hashable, Sendable {
         }
     }
 
-    func answer(by backend: any AgentBackend) async -> [AdminResponse] {
-        guard let node = backend as? NodeRuntime, let quarantine = node.quarantine else { return [.failure("this node has no quarantine")] }
+    func answer(by node: any Administration) async -> [AdminResponse] {
         switch self {
-        case .list: return [.json(.members(("quarantined", .array(quarantine.reports.map(Self.describe))))), .success]
+        case .list: return [.json(.members(("quarantined", .array(node.quarantinedItems.map(Self.describe))))), .success]
         case .retry(let id):
             do throws(StoreError) {
-                let released = try await node.retryQuarantined(id)
+                let released = try await node.releaseFromQuarantine(id)
                 if let id, released.isEmpty {
                     return [.failure("'\(id.prefix(200))' is not quarantined: `patina quarantine list` prints the ids")]
                 }
@@ -45,13 +43,13 @@ public enum QuarantineOrder: Hashable, Sendable {
         }
     }
 
-    private static func describe(_ report: QuarantineReport) -> JSONValue {
+    private static func describe(_ report: QuarantinedItem) -> JSONValue {
         func text(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
-        let work = report.entry.work
+        let work = report.work
         return .members(
             ("id", .string(report.id)), ("kind", .string("\(work.kind)")), ("actor", text(work.version?.actor.description)),
             ("version", work.version.map { .unsigned($0.version) } ?? .null), ("table", text(work.table)),
-            ("template", text(report.template)), ("cause", .string(report.cause)), ("crashes", .integer(Int64(report.entry.crashes))),
+            ("template", text(report.template)), ("cause", .string(report.cause)), ("crashes", .integer(Int64(report.crashes))),
             ("since", .string(report.since)), ("problem", .string(report.problem)))
     }
 }

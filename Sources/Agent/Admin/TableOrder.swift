@@ -39,8 +39,7 @@ public enum TableOrder: Hashable, Sendable {
         }
     }
 
-    func answer(by backend: any AgentBackend) async -> [AdminResponse] {
-        guard let node = backend as? any TableSwitches else { return [.failure("no tables can be paused here")] }
+    func answer(by node: any NodeAccess) async -> [AdminResponse] {
         do throws(StoreError) {
             switch self {
             case .list: return [.json(.members(("tables", .array(try await node.tableSpreads().map(Self.describe))))), .success]
@@ -53,7 +52,7 @@ public enum TableOrder: Hashable, Sendable {
     }
 
     private static func set(
-        _ isPaused: Bool, _ name: String, wait: Int, _ node: any TableSwitches
+        _ isPaused: Bool, _ name: String, wait: Int, _ node: any NodeAccess
     ) async throws(StoreError) -> [AdminResponse] {
         let names = try await node.tableSpreads().map(\.name)
         guard let table = names.first(where: { folded($0) == folded(name) }) else {
@@ -61,7 +60,7 @@ public enum TableOrder: Hashable, Sendable {
             let advice = Spelling.nearest(to: folded(shown), among: names.map(folded)).map { "did you mean '\($0)'?" }
             return [.failure("there is no replicated table '\(shown)': \(advice ?? "`patina table list` names them")")]
         }
-        let members = await node.members()
+        let members = await node.snapshot(including: .members)?.members ?? []
         let host = members.first { $0.record.actor == node.actor }.map { $0.attributes.host ?? "\($0.record.address)" }
         let version = try await node.setPaused(isPaused, table: table, host: host ?? "\(node.actor)")
         let others = version == nil ? [] : members.filter { $0.record.actor != node.actor && $0.state != .left }
@@ -70,7 +69,7 @@ public enum TableOrder: Hashable, Sendable {
         let wanted = others.count { $0.state.isPresent && !isUnable($0) }
         var holders = Set<ActorID>()
         if let version, wanted > 0 {
-            holders = Set(await node.confirm(version, by: .atLeast(wanted), isRegional: false, patience: .seconds(wait)).holders)
+            holders = Set(await node.sql(for: .anonymous).confirm(version, by: .atLeast(wanted), isRegional: false, timeout: .seconds(wait)).holders)
         }
         let rest = others.filter { isUnable($0) || !holders.contains($0.record.actor) }
         let document = JSONValue.members(

@@ -11,8 +11,6 @@ final class CertificateKeeper: Sendable {
     enum Limits {
         /// Between two looks at the files.
         static let period = Duration.seconds(30)
-        /// A certificate that has fewer days left is warned of, unless the configuration says otherwise…
-        static let noticeDays = 14
         /// …and again after so many seconds.
         static let repetition = 86_400
     }
@@ -89,7 +87,7 @@ final class CertificateKeeper: Sendable {
     ///   - identity: of the HTTP API; nil: it has no TLS.
     ///   - renewGossip: has new connections to other nodes use the files of `security` as they are now; throws when it cannot. May block.
     init(
-        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = Limits.noticeDays, logger: Logger,
+        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays, logger: Logger,
         renewGossip: @escaping @Sendable () throws -> Void = {}
     ) {
         self.identity = identity
@@ -116,8 +114,8 @@ final class CertificateKeeper: Sendable {
     func stop() { state.withLockSignalling { $0.isStopping = true } }
 
     /// All, whenever they end.
-    var inUse: [ClusterOverview.Certificate] {
-        ending(at: .max / 2).map { ClusterOverview.Certificate(key: $0.0.key, path: $0.0.path, end: Int64($0.end)) }
+    var inUse: [CertificateExpiry] {
+        ending(at: .max / 2).map { CertificateExpiry(key: $0.0.key, path: $0.0.path, end: Int64($0.end)) }
     }
 
     func look(at now: time_t) {

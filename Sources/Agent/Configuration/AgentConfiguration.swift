@@ -39,7 +39,8 @@ public struct AgentConfiguration: Sendable {
     var metrics = MetricsConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()
-    var certificateDays = CertificateKeeper.Limits.noticeDays
+    var certificateDays = defaultCertificateDays
+    static let defaultCertificateDays = 14
     /// The file has a token in it. One from the environment is none.
     var hasSecretsInFile = false
     /// The keys as the file and the environment gave them, by their proper names.

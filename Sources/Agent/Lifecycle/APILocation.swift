@@ -95,7 +95,7 @@ extension AgentConfiguration.API {
     }
 
     /// As above, at the ports that the system chose.
-    func client(at addresses: Agent.Addresses) throws(AgentError) -> AgentClient {
+    func client(at addresses: AgentAddresses) throws(AgentError) -> AgentClient {
         var api = self
         api.bind = addresses.api
         return try api.client()

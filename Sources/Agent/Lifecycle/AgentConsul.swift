@@ -33,7 +33,7 @@ extension AgentConfiguration {
     }
 
     /// Does it beside the agent, if the configuration says so, until the task is cancelled.
-    func copyConsul(_ addresses: Agent.Addresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
+    func copyConsul(_ addresses: AgentAddresses, _ logger: Logger) throws(AgentError) -> Task<Void, Never>? {
         guard consul.isCopied else { return nil }
         if consul.address.hasSuffix(":0") {
             // Nobody answers there, which is no reason to be without an agent.

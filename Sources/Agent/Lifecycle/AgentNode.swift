@@ -4,7 +4,7 @@ import PatinaRuntime
 import PatinaStore
 
 /// A backend that is also started and ended: a `NodeRuntime`, or a stand-in for it in a test.
-protocol AgentNode: AgentBackend {
+protocol AgentNode: NodeAccess {
     var gossipAddress: Address { get }
     /// Nil when crashes are not recorded.
     var quarantine: Quarantine? { get }

@@ -11,15 +11,15 @@ extension PrometheusMetric {
             facts.condition.map { [Series($0.build, is: 1)] } ?? []
         },
         PrometheusMetric(
-            "corro_agent_changes_in_queue", .gauge, "cells of other nodes that wait to be merged", count: { $0.figures.waitingChanges }),
-        PrometheusMetric("corro_agent_changesets_in_queue", .gauge, "the chunks that they are in", count: { $0.figures.waitingChunks }),
+            "corro_agent_changes_in_queue", .gauge, "cells of other nodes that wait to be merged", count: { $0.metrics.waitingChanges }),
+        PrometheusMetric("corro_agent_changesets_in_queue", .gauge, "the chunks that they are in", count: { $0.metrics.waitingChunks }),
         PrometheusMetric(
             "corro_agent_changes_dropped", .counter, "chunks for which that queue had no room; sync brings them later",
             count: { $0.status.counters.dropped(.pendingChunks) + $0.status.counters.dropped(.pendingBytes) }),
         PrometheusMetric(
             "corro_agent_changes_commit_lag_seconds", .histogram, by: ["le"],
             "from the commit of a transaction elsewhere to its commit here, also of those that a node catches up with"
-        ) { series(of: $0.figures.commitLag) },
+        ) { series(of: $0.metrics.commitLag) },
         PrometheusMetric(
             "corro_changes_committed", .counter, by: ["table", "source"], "cells that were written here (`local`), or merged (`remote`)"
         ) { facts in facts.tables.flatMap { [Series($0.name, "local", is: $0.localCells), Series($0.name, "remote", is: $0.remoteCells)] }
@@ -44,10 +44,10 @@ extension PrometheusMetric {
         PrometheusMetric(
             "corro_db_buffered_changes_v2_total", or: ["corro_db_buffered_changes_total", "corro_db_buffered_changes_rows_total"],
             by: ["peer_state"], "cells of versions that are here in part, or wait for the schema"
-        ) { facts in byPeerState(facts.figures.bufferedChanges.map { ($0.key, $0.value) }, facts) },
+        ) { facts in byPeerState(facts.metrics.bufferedChanges.map { ($0.key, $0.value) }, facts) },
         PrometheusMetric("corro_db_table_rows_total", by: ["table"], "as `patina_table_rows`", series: rows),
-        PrometheusMetric("corro_db_size", .gauge, "bytes of the database's file", count: { $0.reading.databaseBytes }),
-        PrometheusMetric("corro_db_wal_size", .gauge, "bytes of the file of its write-ahead log", count: { $0.reading.logBytes }),
+        PrometheusMetric("corro_db_size", .gauge, "bytes of the database's file", count: { $0.database.databaseBytes }),
+        PrometheusMetric("corro_db_wal_size", .gauge, "bytes of the file of its write-ahead log", count: { $0.database.logBytes }),
     ]
 
     private static let ofGossip: [PrometheusMetric] = [
@@ -56,10 +56,10 @@ extension PrometheusMetric {
         PrometheusMetric("corro_gossip_cluster_size", .gauge, "the same, and at least 1", count: { max(1, $0.status.aliveMembers - 1) }),
         PrometheusMetric("corro_gossip_member_states", .gauge, "other members that are remembered", count: { $0.others.count }),
         PrometheusMetric("corro_gossip_member_added", .counter, by: ["traffic"], "members that came, or came back") {
-            [Series("foca", is: $0.figures.membersAdded)]
+            [Series("foca", is: $0.metrics.membersAdded)]
         },
         PrometheusMetric("corro_gossip_member_removed", .counter, by: ["traffic", "kind"], "members that went down, or left") {
-            [Series("foca", "member_down", is: $0.figures.membersRemoved)]
+            [Series("foca", "member_down", is: $0.metrics.membersRemoved)]
         },
     ]
 
@@ -69,17 +69,17 @@ extension PrometheusMetric {
             "answers under way, the agent's own included: `queries`, `subscriptions`, `updates`"
         ) { facts in
             [
-                Series("queries", "http", is: facts.figures.readers.running), Series("subscriptions", "http", is: listeners(facts)),
-                Series("updates", "http", is: facts.reading.tableFollowers),
+                Series("queries", "http", is: facts.metrics.readers.running), Series("subscriptions", "http", is: listeners(facts)),
+                Series("updates", "http", is: facts.database.tableFollowers),
             ]
         },
-        PrometheusMetric("corro_api_queries_count", .counter, "queries, the agent's own included", count: { $0.figures.readers.begun }),
+        PrometheusMetric("corro_api_queries_count", .counter, "queries, the agent's own included", count: { $0.metrics.readers.begun }),
         PrometheusMetric(
-            "corro_sqlite_pool_read_connections", .gauge, "connections that read", count: { $0.figures.readers.connections }),
+            "corro_sqlite_pool_read_connections", .gauge, "connections that read", count: { $0.metrics.readers.connections }),
         PrometheusMetric(
-            "corro_sqlite_pool_read_connections_available", .gauge, "those that have nothing to do", count: { $0.figures.readers.idle }),
+            "corro_sqlite_pool_read_connections_available", .gauge, "those that have nothing to do", count: { $0.metrics.readers.idle }),
         PrometheusMetric(
-            "corro_sqlite_pool_read_connections_waiting", .gauge, "queries that wait for one", count: { $0.figures.readers.waiting }),
+            "corro_sqlite_pool_read_connections_waiting", .gauge, "queries that wait for one", count: { $0.metrics.readers.waiting }),
         PrometheusMetric(
             "corro_sqlite_pool_write_connections_waiting", .gauge, "transactions that wait for the one that writes",
             count: { $0.status.waitingTransactions }),
@@ -114,7 +114,7 @@ extension PrometheusMetric {
     ]
 
     /// Corrosion has no series for a sum of nothing. Here it is 0, so that a graph tells that from an agent that does not answer.
-    private static func byPeerState(_ counts: [(actor: ActorID, count: UInt64)], _ facts: ScrapeFacts) -> [Series] {
+    private static func byPeerState(_ counts: [(actor: ActorID, count: UInt64)], _ facts: Scrape) -> [Series] {
         let states = Dictionary(facts.others.map { ($0.record.actor, $0.state) }) { first, _ in first }
         var sums: [String: Double] = [:]
         for (actor, count) in counts where count > 0 {

@@ -9,11 +9,11 @@ extension PrometheusMetric {
             facts.condition.map { [Series($0.build, is: 1)] } ?? []
         },
         PrometheusMetric("patina_trouble", by: ["kind"], "troubles of this host at present; every kind is always there") { facts in
-            HealthProblem.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.healthProblems.count { $0.kind == kind }) }
+            HealthProblem.Kind.allCases.map { kind in Series(kind.rawValue, is: facts.status.healthProblems.count { $0.kind == kind }) }
         },
         PrometheusMetric(
             "patina_members", by: ["state"], "members that are remembered, this node included: `alive`, `suspect`, `down`, `left`"
-        ) { facts in Member.State.allCases.map { state in Series(state.label, is: facts.members.count { $0.state == state }) } },
+        ) { facts in Member.State.allCases.map { state in Series(state.label, is: facts.status.members.count { $0.state == state }) } },
         PrometheusMetric(
             "patina_behind_seconds", .gauge, "for how long this node has lacked versions that it knows of; 0 below two seconds",
             value: { $0.condition?.behind.inSeconds }),
@@ -34,7 +34,7 @@ extension PrometheusMetric {
             let status = facts.status
             return [
                 Series("merge", is: status.queueLength), Series("writer", is: status.waitingTransactions),
-                Series("reader", is: facts.figures.readers.waiting),
+                Series("reader", is: facts.metrics.readers.waiting),
                 Series("chunks", is: status.progress.reduce(0) { $0 + $1.partials.count }), Series("schema", is: status.waitingVersions),
                 Series("fit", is: status.heldValues),
             ]
@@ -47,7 +47,7 @@ extension PrometheusMetric {
         "p99_lag": "lag_p99_seconds",
     ]
 
-    private static let ofStatus = AgentMeasure.all.compactMap { measure -> PrometheusMetric? in
+    private static let ofStatus = StatusMetric.all.compactMap { measure -> PrometheusMetric? in
         guard let name = otherNames[measure.name] ?? measure.name.replacing(".", with: "_") else { return nil }
         let isCounter = measure.kind == .counter
         let meaning = measure.meaning.replacing("; null where", with: "; missing where")
@@ -82,25 +82,25 @@ extension PrometheusMetric {
             count: { $0.status.counters.versionsApplied }),
         PrometheusMetric(
             "patina_refused_writes_total", .counter, by: ["reason"],
-            "transactions that were not committed: " + NodeFigures.Refusal.allCases.map { "`\($0.rawValue)`" }.joined(separator: ", ")
+            "transactions that were not committed: " + NodeMetrics.Refusal.allCases.map { "`\($0.rawValue)`" }.joined(separator: ", ")
                 + "; and as `peer` chunks of other nodes that were not taken"
         ) { facts in
-            NodeFigures.Refusal.allCases.map { Series($0.rawValue, is: facts.figures.refusedWrites[$0] ?? 0) }
+            NodeMetrics.Refusal.allCases.map { Series($0.rawValue, is: facts.metrics.refusedWrites[$0] ?? 0) }
                 + [Series("peer", is: facts.status.counters.chunksRefused)]
         },
         PrometheusMetric(
             "patina_subscriptions", .gauge, "different queries that are followed, or kept for a client that may come back",
-            count: { $0.reading.subscriptions.count }),
+            count: { $0.database.subscriptions.count }),
         PrometheusMetric("patina_subscription_listeners", .gauge, "clients that listen to them", count: listeners),
         PrometheusMetric(
             "patina_subscription_cost_seconds_total", .counter, "processor time that their queries have taken",
-            value: { $0.reading.subscriptionCost.inSeconds }),
+            value: { $0.database.subscriptionCost.inSeconds }),
         PrometheusMetric(
             "patina_subscription_backlog", .gauge, "changes that the listener has yet to take that is furthest behind",
-            count: { $0.reading.subscriptions.map(\.backlog).max() ?? 0 }),
+            count: { $0.database.subscriptions.map(\.backlog).max() ?? 0 }),
         PrometheusMetric(
             "patina_subscription_stalled_seconds", .gauge, "the longest time for which a listener has taken nothing of what waits for it",
-            value: { ($0.reading.subscriptions.map(\.stalled).max() ?? .zero).inSeconds }),
+            value: { ($0.database.subscriptions.map(\.stalled).max() ?? .zero).inSeconds }),
     ]
 
     private static let ofResources: [PrometheusMetric] = [
@@ -113,8 +113,8 @@ extension PrometheusMetric {
                 + "for `broadcast`"
         ) { facts in
             [
-                Series("statements", is: facts.figures.queryBytes), Series("results", is: facts.reading.resultBytes),
-                Series("merge", is: facts.figures.pendingBytes), Series("broadcast", is: facts.figures.cachedBytes),
+                Series("statements", is: facts.metrics.queryBytes), Series("results", is: facts.database.resultBytes),
+                Series("merge", is: facts.metrics.pendingBytes), Series("broadcast", is: facts.metrics.cachedBytes),
             ]
         },
         PrometheusMetric("patina_memory_limit_bytes", by: ["budget"], "what each of those may take, and as `all` what the agent lives in") {
@@ -135,7 +135,7 @@ extension PrometheusMetric {
         PrometheusMetric("process_start_time_seconds", .gauge, "when the agent was started, since 1970", value: { $0.process?.started }),
     ]
 
-    private static func writeLags(_ facts: ScrapeFacts) -> [Series] {
+    private static func writeLags(_ facts: Scrape) -> [Series] {
         facts.lagTotals.flatMap { region, total -> [Series] in
             let quantiles = facts.lags.filter { $0.region == region }.flatMap {
                 [Series(region, "0.5", is: $0.median.inSeconds), Series(region, "0.99", is: $0.percentile99.inSeconds)]
@@ -145,11 +145,11 @@ extension PrometheusMetric {
         }
     }
 
-    static func rows(_ facts: ScrapeFacts) -> [Series] {
+    static func rows(_ facts: Scrape) -> [Series] {
         facts.tables.compactMap { table in table.rows.map { Series(table.name, is: $0) } }
     }
 
-    static func listeners(_ facts: ScrapeFacts) -> Int { facts.reading.subscriptions.reduce(0) { $0 + $1.listeners } }
+    static func listeners(_ facts: Scrape) -> Int { facts.database.subscriptions.reduce(0) { $0 + $1.listeners } }
 }
 
 extension Duration {

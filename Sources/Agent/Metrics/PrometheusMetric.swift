@@ -1,7 +1,7 @@
 import PatinaAccess
 
 /// A measurement for Prometheus, declared once: the answer to a scrape and the tables of `docs/guides/monitoring.md` follow from it. A new
-/// one is an entry of `ours`, or an `AgentMeasure`, each of which becomes one.
+/// one is an entry of `ours`, or an `StatusMetric`, each of which becomes one.
 struct PrometheusMetric: Sendable {
     enum Kind: String, Sendable { case gauge, counter, histogram, summary }
 
@@ -31,22 +31,22 @@ struct PrometheusMetric: Sendable {
     /// A sentence without its full stop, in Markdown.
     let meaning: String
     /// None where nobody knows, or it is not to be told.
-    let series: @Sendable (ScrapeFacts) -> [Series]
+    let series: @Sendable (Scrape) -> [Series]
 
     init(
         _ name: String, or aliases: [String] = [], _ kind: Kind = .gauge, by labels: [String], _ meaning: String,
-        series: @escaping @Sendable (ScrapeFacts) -> [Series]
+        series: @escaping @Sendable (Scrape) -> [Series]
     ) {
         (self.name, self.aliases, self.kind, self.labels, self.meaning, self.series) = (name, aliases, kind, labels, meaning, series)
     }
 
-    init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, value: @escaping @Sendable (ScrapeFacts) -> Double?) {
+    init(_ name: String, _ kind: Kind = .gauge, _ meaning: String, value: @escaping @Sendable (Scrape) -> Double?) {
         self.init(name, kind, by: [], meaning) { facts in value(facts).map { [Series(is: $0)] } ?? [] }
     }
 
     init(
         _ name: String, _ kind: Kind = .gauge, _ meaning: String,
-        count: @escaping @Sendable (ScrapeFacts) -> some FixedWidthInteger & Sendable
+        count: @escaping @Sendable (Scrape) -> some FixedWidthInteger & Sendable
     ) {
         self.init(name, kind, by: [], meaning) { [Series(is: count($0))] }
     }
@@ -56,7 +56,7 @@ struct PrometheusMetric: Sendable {
 
 extension PrometheusMetric {
     /// Prometheus's text format 0.0.4.
-    static func text(of metrics: [PrometheusMetric] = all, _ facts: ScrapeFacts) -> String {
+    static func text(of metrics: [PrometheusMetric] = all, _ facts: Scrape) -> String {
         var text = ""
         for metric in metrics {
             let series = metric.series(facts)
@@ -104,9 +104,9 @@ extension PrometheusMetric {
         return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"
     }
 
-    static func series(of histogram: NodeFigures.Histogram) -> [Series] {
+    static func series(of histogram: NodeMetrics.Histogram) -> [Series] {
         var count: UInt64 = 0
-        let bounds = NodeFigures.Histogram.bounds.map { number(Double($0) / 1_000) } + ["+Inf"]
+        let bounds = NodeMetrics.Histogram.bounds.map { number(Double($0) / 1_000) } + ["+Inf"]
         let buckets = zip(bounds, histogram.counts).map { bound, within in
             count += within
             return Series(bound, is: count).named("_bucket")

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaWeb
 import Synchronization
@@ -24,7 +25,7 @@ final class ScrapeHandler: WebHandler {
         var isCollecting = false
     }
 
-    private let token: [UInt8]?
+    private let authenticator: Authenticator
     private let collect: @Sendable () async -> String?
     private let state = Mutex(State())
 
@@ -32,7 +33,7 @@ final class ScrapeHandler: WebHandler {
     ///   - token: demanded of every request; nil: nothing is.
     ///   - collect: makes an answer; nil when the node has ended. Never called concurrently.
     init(token: String?, collect: @escaping @Sendable () async -> String?) {
-        self.token = token.map { Array($0.utf8) }
+        authenticator = Authenticator(sharedToken: token)
         self.collect = collect
     }
 
@@ -78,14 +79,7 @@ final class ScrapeHandler: WebHandler {
     }
 
     private func isAllowed(_ head: RequestHead) -> Bool {
-        guard let token else { return true }
-        let parts = head.authorization.first?.split(separator: " ", maxSplits: 1) ?? []
-        guard parts.count == 2, parts[0].lowercased() == "bearer" else { return false }
-        // Takes the same time wherever the difference is.
-        let given = Array(parts[1].utf8)
-        var difference = UInt8(given.count == token.count ? 0 : 1)
-        for index in token.indices { difference |= token[index] ^ (index < given.count ? given[index] : 0) }
-        return difference == 0
+        authenticator.authenticate(token: head.authorization.first.flatMap(Authenticator.bearerToken(in:))) != nil
     }
 
     private static func text(_ status: Int, _ line: String, _ fields: [HeaderField] = []) -> Response {

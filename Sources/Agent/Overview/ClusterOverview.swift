@@ -14,24 +14,11 @@ struct ClusterOverview: Sendable {
         static let text = 1_000
     }
 
-    struct Certificate: Hashable, Sendable {
-        /// Of the configuration.
-        let key: String
-        let path: String
-        /// Seconds since 1970.
-        let end: Int64
-    }
-
     /// Milliseconds since 1970.
     let time: Int64
-    let status: AgentStatus
-    var reports: [HostReport] = []
-    /// Those of this host.
-    var healthProblems: [HealthProblem] = []
-    /// Nil where the node does not tell, or not in time.
-    var reading: NodeReading?
+    let status: TelemetrySnapshot
     var unapplied: [JSONValue]?
-    var certificates: [Certificate] = []
+    var certificates: [CertificateExpiry] = []
     /// When the last comparison of rows came to its end, in milliseconds since 1970.
     var lastAudit: Int64?
 
@@ -40,17 +27,17 @@ struct ClusterOverview: Sendable {
 
     /// Keys, values and queries are null unless the token may read their tables.
     func json(for rights: Rights) -> JSONValue {
-        let hosts = OverviewHost.all(reports, ownProblems: healthProblems)
+        let hosts = OverviewHost.all(status.hosts, ownProblems: status.healthProblems)
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(Attention.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))), ("lag", LagMatrix(hosts).json),
-            ("problems", .array(healthProblems.map(JSONValue.healthProblem))), ("database", reading.map { database($0, rights) } ?? .null),
+            ("problems", .array(status.healthProblems.map(JSONValue.healthProblem))), ("database", status.database.map { database($0, rights) } ?? .null),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
             ("copy", status.copy.map(Self.describe) ?? .null))
     }
 
-    private func database(_ reading: NodeReading, _ rights: Rights) -> JSONValue {
+    private func database(_ reading: DatabaseStatistics, _ rights: Rights) -> JSONValue {
         let tables = reading.tables.sorted { ($1.bytes ?? 0, $0.name) < ($0.bytes ?? 0, $1.name) }.prefix(Limits.tables)
         return .members(
             ("bytes", .unsigned(reading.databaseBytes)), ("log_bytes", .unsigned(reading.logBytes)),
@@ -78,7 +65,7 @@ struct ClusterOverview: Sendable {
             ("mended_elsewhere", .unsigned(audit.elsewhere)), ("left", .unsigned(audit.left)), ("open", .array(open)))
     }
 
-    private static func describe(_ table: NodeReading.Table) -> JSONValue {
+    private static func describe(_ table: DatabaseStatistics.Table) -> JSONValue {
         .members(
             ("name", .string(table.name)), ("rows", .maybe(table.rows)), ("bytes", .maybe(table.bytes)),
             ("changes", .unsigned(table.changes)), ("changes_per_second", .real(table.changesPerSecond)),
@@ -91,7 +78,7 @@ struct ClusterOverview: Sendable {
         return .object(members.map { ["table", "column", "count", "bytes"].contains($0.key) ? $0 : JSONValue.Member($0.key, .null) })
     }
 
-    private static func describe(_ subscription: NodeReading.Subscription, _ rights: Rights) -> JSONValue {
+    private static func describe(_ subscription: DatabaseStatistics.Subscription, _ rights: Rights) -> JSONValue {
         let isShown = rights.readsEverything || !subscription.tables.isEmpty && subscription.tables.allSatisfy(rights.mayRead)
         return .members(
             ("id", .string(subscription.id)), ("sql", isShown ? short(subscription.sql) : .null),
@@ -100,11 +87,11 @@ struct ClusterOverview: Sendable {
             ("backlog", .unsigned(subscription.backlog)), ("stalled_seconds", .inSeconds(subscription.stalled)))
     }
 
-    private static func describe(_ certificate: Certificate) -> JSONValue {
+    private static func describe(_ certificate: CertificateExpiry) -> JSONValue {
         .members(("key", .string(certificate.key)), ("path", .string(certificate.path)), ("ends", .integer(certificate.end &* 1_000)))
     }
 
-    private static func describe(_ copy: IncomingCopy) -> JSONValue {
+    private static func describe(_ copy: IncomingSnapshot) -> JSONValue {
         .members(
             ("from", .string(copy.giver.description)), ("bytes", .unsigned(copy.bytes)), ("database_bytes", .unsigned(copy.databaseBytes)),
             ("installing", .boolean(copy.isInstalling)))

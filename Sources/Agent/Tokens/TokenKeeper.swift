@@ -52,16 +52,20 @@ final class TokenKeeper: TokenSource {
         guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")) else { return nil }
         // Before the name is looked up: one that is nobody's takes as long.
         let salt = NamedToken.salt(of: bytes)
-        let isOwn = Digests.areEqual(Array(bytes[(dot + 1)...]), Array(ownSecret.utf8))
+        let isOwn = Crypto.constantTimeEqual(Array(bytes[(dot + 1)...]), Array(ownSecret.utf8))
         let name = String(decoding: bytes[..<dot], as: UTF8.self)
         guard let entry = entries.withLock({ $0[name] }) else { return nil }
         if isOwn { return entry.bearer }
-        guard Digests.areEqual(salt, entry.token.verifier.salt) else { return nil }
+        guard Crypto.constantTimeEqual(salt, entry.token.verifier.salt) else { return nil }
         if let verdict = entry.verdict.withLock({ $0 }) { return verdict ? entry.bearer : nil }
         verifications.add(1, ordering: .relaxed)
         let verdict = entry.token.verifier.accepts(bytes)
         entry.verdict.withLock { $0 = verdict }
         return verdict ? entry.bearer : nil
+    }
+
+    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)? {
+        entries.withLock { $0[name] }.map { ($0.token.verifier, $0.bearer) }
     }
 
     /// What parts of the agent show at its own API to have the rights of a token, as long as there is one of this name.

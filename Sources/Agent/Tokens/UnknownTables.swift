@@ -19,12 +19,12 @@ package enum UnknownTables {
     }
 
     /// By the database, which has the tables and views of other programs too.
-    static func warnings(of tokens: TokenKeeper?, at backend: any AgentBackend) async -> [String] {
+    static func warnings(of tokens: TokenKeeper?, at backend: any SQLProvider) async -> [String] {
         guard let rights = tokens?.rights, rights.contains(where: { !named(in: $0).isEmpty }) else { return [] }
         var names: [String] = []
         do throws(StoreError) {
             let query = Statement("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")
-            let batches = try await backend.query(query, timeout: patience)
+            let batches = try await backend.sql(for: .anonymous).query(query, timeout: patience)
             while let rows = try await batches.next() {
                 for case .text(let name) in rows.joined() { names.append(String(decoding: name, as: UTF8.self)) }
             }

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaClient
 import PatinaIO
 import PatinaJSON
@@ -14,10 +15,7 @@ struct ConsulHandler: WebHandler {
     let registry: ServiceRegistry
     /// Serves the connections.
     let loop: EventLoop
-    /// Demanded of every request when set.
-    let token: String?
-    /// Knows the named tokens that do in its place.
-    let callers: (@Sendable (String) -> ServiceCaller?)?
+    let authenticator: Authenticator
     let bodies: BodyStore
     let room: AnswerRoom
 
@@ -83,18 +81,13 @@ struct ConsulHandler: WebHandler {
     ///
     /// - Returns: the bearer of a named one; nil for whoever may do everything.
     private func admit(_ head: RequestHead) throws(Refusal) -> ServiceCaller? {
-        guard let token else { return nil }
-        let shown =
-            QueryPairs(head.query)["token"] ?? head.value(of: "x-consul-token")
-            ?? head.authorization.lazy.compactMap { text -> String? in
-                let parts = text.split(separator: " ", maxSplits: 1)
-                return parts.count == 2 && parts[0].lowercased() == "bearer" ? String(parts[1]) : nil
-            }.first
-        // Takes as long wherever the first difference is.
-        if let shown, shown.utf8.count == token.utf8.count, zip(shown.utf8, token.utf8).reduce(0, { $0 | ($1.0 ^ $1.1) }) == 0 {
-            return nil
-        }
-        guard let shown, let caller = callers?(shown) else { throw Refusal(403, "ACL not found") }
+        guard !authenticator.isOpen else { return nil }
+        let token =
+            (QueryPairs(head.query)["token"] ?? head.value(of: "x-consul-token")).map { $0[...] }
+            ?? head.authorization.compactMap(Authenticator.bearerToken(in:)).first
+        guard let principal = authenticator.authenticate(token: token) else { throw Refusal(403, "ACL not found") }
+        guard case .named(let bearer) = principal else { return nil }
+        let caller = ServiceCaller(bearer)
         if let reason = caller.refusal(isWriting: head.method != .get) { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
@@ -105,7 +98,7 @@ struct ConsulHandler: WebHandler {
         let path = QueryPairs.decoded(request.head.path[...])
         // Once more: a named token may have been revoked while the body came.
         let caller: ServiceCaller?
-        do throws(Refusal) { caller = callers == nil ? nil : try admit(request.head) } catch { return exchange.respond(Self.text(error)) }
+        do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch { return exchange.respond(Self.text(error)) }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }

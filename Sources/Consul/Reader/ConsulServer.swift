@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -12,28 +13,18 @@ public final class ConsulServer: Sendable {
     ///   - registry: takes what programs of this host register.
     ///   - host: the name of this host.
     ///   - datacenter: what clients are told that they are in.
-    ///   - token: demanded of every request; nil: none is.
+    ///   - authenticator: checks the token of every request.
     ///   - names: what clients may call it by over loopback; nil: any name is right.
     ///   - answerBytes: that long answers may take together, of those that are kept for the next one who asks half as many.
     ///   - loop: serves the connections, and must outlive the server.
-    public convenience init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, token: String?,
-        names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
-    ) {
-        self.init(
-            catalogue, registry, host: host, datacenter: datacenter, token: token, callers: nil, names: names, answerBytes: answerBytes,
-            loop: loop, logger: logger)
-    }
-
-    /// - Parameter callers: knows the named tokens that do in the place of `token`; must not wait.
     package init(
-        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, token: String?,
-        callers: (@Sendable (String) -> ServiceCaller?)?, names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
+        _ catalogue: ServiceCatalogue, _ registry: ServiceRegistry, host: String, datacenter: String, authenticator: Authenticator,
+        names: ServerNames?, answerBytes: Int, loop: EventLoop, logger: Logger
     ) {
         let reader = ConsulReader(catalogue: catalogue, host: host, datacenter: datacenter, given: registry.given)
         server = WebServer(
             handler: ConsulHandler(
-                reader: reader, registry: registry, loop: loop, token: token, callers: callers,
+                reader: reader, registry: registry, loop: loop, authenticator: authenticator,
                 bodies: BodyStore(limit: answerBytes / 2), room: AnswerRoom(limit: answerBytes)), names: names, loop: loop, logger: logger)
     }
 

@@ -4,13 +4,29 @@ import PatinaFeeds
 import PatinaProtocol
 import PatinaStore
 
-extension NodeRuntime: ReadingSource {
-    package func reading() async -> NodeReading? {
+extension NodeRuntime: Telemetry {
+    package func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? {
+        guard var snapshot = await status() else { return nil }
+        // If the node stops meanwhile there is no snapshot: Prometheus would take counters that fall to zero for a restart.
+        if sections.contains(.metrics) {
+            guard let metrics = await metrics() else { return nil }
+            snapshot.metrics = metrics
+        }
+        if sections.contains(.database) {
+            guard let database = await databaseStatistics() else { return nil }
+            snapshot.database = database
+        }
+        if sections.contains(.members) { snapshot.members = await members() }
+        if sections.contains(.hosts) { snapshot.hosts = await hosts(withLags: sections.contains(.peerLags)) }
+        return snapshot
+    }
+
+    private func databaseStatistics() async -> DatabaseStatistics? {
         guard await ask({ $0.running != nil }) == true else { return nil }
-        var reading = NodeReading()
+        var reading = DatabaseStatistics()
         reading.tables = await census.tables()
         let followed = await subscriptions.loads()
-        reading.subscriptions = followed.queries.sorted { $0.cost > $1.cost }.map { NodeReading.Subscription($0) }
+        reading.subscriptions = followed.queries.sorted { $0.cost > $1.cost }.map { DatabaseStatistics.Subscription($0) }
         (reading.subscriptionCost, reading.resultBytes) = (followed.cost, UInt64(clamping: followed.resultBytes))
         (reading.tableFollowers, reading.changeFollowers) = (followed.tableFollowers, followed.changeFollowers)
         if case .file(let path) = census.location {
@@ -25,7 +41,7 @@ extension NodeRuntime: ReadingSource {
     }
 }
 
-extension NodeReading.Subscription {
+extension DatabaseStatistics.Subscription {
     init(_ load: FollowingLoad.Query) {
         self.init(id: load.id.description, sql: load.sql)
         tables = load.tables
@@ -33,8 +49,8 @@ extension NodeReading.Subscription {
     }
 }
 
-extension NodeRuntime: FigureSource {
-    package func figures() async -> NodeFigures? {
+extension NodeRuntime {
+    private func metrics() async -> NodeMetrics? {
         guard var figures = await ask({ $0.figures() }) ?? nil else { return nil }
         figures.refusedWrites = refusedWrites.withLock { $0 }
         figures.queryBytes = QueryMemory.usedBytes
@@ -43,7 +59,7 @@ extension NodeRuntime: FigureSource {
 }
 
 extension NodeDriver {
-    fileprivate func figures() -> NodeFigures? {
+    fileprivate func figures() -> NodeMetrics? {
         guard let (ledger, core, waiting, pool) = running?.figured else { return nil }
         var figures = counted
         (figures.waitingChanges, figures.waitingChunks) = (waiting.changes, waiting.chunks)
@@ -53,7 +69,7 @@ extension NodeDriver {
             figures.bufferedChanges[actor] = partials.values.reduce(0) { $0 &+ $1.received.count }
         }
         figures.readers = pool.state.withLock { state in
-            NodeFigures.Readers(
+            NodeMetrics.Readers(
                 connections: state.connections, idle: state.idle.count, running: state.open.count, waiting: state.queries.count,
                 begun: state.begun)
         }

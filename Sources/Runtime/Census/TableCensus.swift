@@ -96,13 +96,13 @@ final class TableCensus: Sendable {
     private var entries: [TableActivity.Entry] { source.activity?.tables(now: wallClock()) ?? [] }
 
     /// As they are known; what is due is looked at for whoever asks next.
-    func tables() async -> [NodeReading.Table] {
+    func tables() async -> [DatabaseStatistics.Table] {
         if let first = beginRound() { _ = await first.wait(atMost: Limits.patience) }
         let entries = entries
         return state.withLock { state in
             let rates = state.rates.perSecond(entries.map { ($0.name, $0.sums.changes) }, now: .now)
             return zip(entries, rates).map { entry, rate in
-                var table = NodeReading.Table(name: entry.name)
+                var table = DatabaseStatistics.Table(name: entry.name)
                 if let known = state.known[entry.name], known.rows?.table.life == entry.life {
                     (table.rows, table.bytes) = (known.rows(of: entry), known.bytes?.value)
                 }

@@ -42,8 +42,8 @@ extension DictionaryFiles {
     }
 
     /// Those that can be read, and what is wrong. Blocks.
-    static func read(_ settings: CompressionSettings) -> (files: DictionaryFiles, faults: [DictionaryFault]) {
-        var (files, faults) = (DictionaryFiles(), [DictionaryFault]())
+    static func read(_ settings: CompressionSettings) -> (files: DictionaryFiles, faults: [DictionaryError]) {
+        var (files, faults) = (DictionaryFiles(), [DictionaryError]())
         guard let directory = settings.directory else { return (files, faults) }
         var names: [String] = []
         do throws(SystemError) { names = try Files.list(directory).sorted() } catch {

@@ -3,17 +3,17 @@ import PatinaIO
 import PatinaProtocol
 
 extension NodeDriver.Running {
-    fileprivate var status: AgentStatus {
+    fileprivate var status: TelemetrySnapshot {
         let (ledger, absent, core) = (node.ledger, node.absentVersions, node.status)
         let progress = absent.actors(beside: ledger).map { actor in
             let entry = ledger[actor] ?? LedgerEntry()
             let needs = absent.missing(entry, of: actor)
-            return AgentStatus.Progress(
+            return TelemetrySnapshot.Progress(
                 actor: actor, head: max(entry.head, needs.max ?? 0), needs: needs, partials: Array(entry.partials.keys))
         }
         // Heads are what peers say: their sum may be any number.
         let gaps = progress.reduce(UInt64(0)) { $0 + min($1.needs.count, .max - $0) }
-        var status = AgentStatus(
+        var status = TelemetrySnapshot(
             actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
             queueLength: core.pendingChunks, waitingVersions: writer.waitingVersions, heldValues: writer.heldValues, progress: progress)
         status.waitingTransactions = writer.waitingTransactions
@@ -52,7 +52,7 @@ extension NodeDriver {
     }
 
     /// Without its problems; nil when the driver does not run.
-    func status() -> AgentStatus? {
+    func status() -> TelemetrySnapshot? {
         let isReady = hasCaughtUp
         guard let watch else { return nil }
         var status = running?.status

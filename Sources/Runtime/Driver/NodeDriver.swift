@@ -80,7 +80,7 @@ final class NodeDriver: @unchecked Sendable {
     /// The configuration names others, or the node knew some when it ended last.
     private(set) var expectsOthers = false
     /// Those of its figures that are sums.
-    private(set) var counted = NodeFigures()
+    private(set) var counted = NodeMetrics()
     private var isRepeatingAudit = false
     /// What is known of absent versions will be written soon.
     private var isKeepingAbsent = false

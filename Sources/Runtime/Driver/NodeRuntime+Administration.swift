@@ -6,7 +6,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// What needs the database goes on the lane of the operator, so that it does not wait behind writes.
-extension NodeRuntime: NodeAdministration {
+extension NodeRuntime: Administration {
     package var cluster: UInt16 { driver.cluster.withLock { $0 } }
 
     package func setCluster(_ cluster: UInt16) async throws(StoreError) {
@@ -64,8 +64,8 @@ extension NodeRuntime: NodeAdministration {
 
     package func treePlace() async throws(StoreError) -> TreePlace { try await whileRunning { $0.running?.node.treePlace(now: .now) } }
 
-    package func reloadDictionaries() async throws(DictionaryFault) -> Int {
-        let read = OneShot<(files: DictionaryFiles, faults: [DictionaryFault])>()
+    package func reloadDictionaries() async throws(DictionaryError) -> Int {
+        let read = OneShot<(files: DictionaryFiles, faults: [DictionaryError])>()
         startThread(named: "patina-dicts") { [settings = driver.configuration.compression] in read.complete(DictionaryFiles.read(settings))
         }
         // In a task of its own, which nobody cancels.

@@ -1,9 +1,8 @@
-import PatinaAccess
 import PatinaIO
 import PatinaStore
 
 /// On the lane of the operator, so that it does not wait behind the writes that it is about.
-extension NodeRuntime: TableSwitches {
+extension NodeRuntime {
     package func tableSpreads() async throws(StoreError) -> [TableSpread] {
         try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.tableSpreads().tables }
     }

@@ -9,7 +9,7 @@ import Synchronization
 /// A node of the cluster with its database: opened, connected and running.
 ///
 /// Any task may use it. It must be shut down: what is released without `shutdown()` keeps its threads until the process ends.
-public final class NodeRuntime: AgentBackend {
+public final class NodeRuntime: Sendable {
     /// How long the steps of a shutdown may take; together 5 seconds, without a recording.
     private enum Patience {
         static let commits = Duration.milliseconds(1_500)
@@ -36,7 +36,7 @@ public final class NodeRuntime: AgentBackend {
     let readers: ReaderPool
     let subscriptions: SubscriptionThread
     let census: TableCensus
-    let refusedWrites = Mutex<[NodeFigures.Refusal: UInt64]>([:])
+    let refusedWrites = Mutex<[NodeMetrics.Refusal: UInt64]>([:])
     /// Nil for a database that has no log.
     private let checkpoints: CheckpointThread?
     /// Nil when nothing is recorded.
@@ -199,13 +199,8 @@ public final class NodeRuntime: AgentBackend {
     ///
     /// - Parameter key: of a transaction that may come again, and is run once only.
     /// - Returns: what interrupts a transaction that is not committed yet.
-    public func transact(
-        _ statements: [Statement], key: RequestKey? = nil, timeout: Duration?,
-        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
-    ) -> @Sendable () -> Void { transact(statements, key: key, by: nil, timeout: timeout, answer: answer) }
-
     func transact(
-        _ statements: [Statement], key: RequestKey?, by bearer: Bearer?, timeout: Duration?,
+        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
@@ -221,7 +216,7 @@ public final class NodeRuntime: AgentBackend {
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self, driver] result in
-            if case .failure(let error) = result { refusedWrites.withLock { $0[NodeFigures.Refusal(error), default: 0] += 1 } }
+            if case .failure(let error) = result { refusedWrites.withLock { $0[NodeMetrics.Refusal(error), default: 0] += 1 } }
             answer(result)
             // Here, so that the cluster hears of the commits in their order. The loop is woken by a `CommitCall`.
             switch result {
@@ -245,32 +240,6 @@ public final class NodeRuntime: AgentBackend {
     /// As above, in the form that doors know.
     public func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {
         RowBatches(try await stream(statement, timeout: timeout))
-    }
-
-    /// As above, but the rows go to `sink`, on the thread that reads them, and so do errors.
-    ///
-    /// - Returns: what ends the query before its last row.
-    public func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void {
-        let query = readers.query(statement, timeout: timeout, into: sink)
-        return { [readers] in readers.cancel(query) }
-    }
-
-    /// Follows a query: `sink` gets its rows and then what changes, on a thread of its own.
-    ///
-    /// - Returns: what is to be called when the client is gone.
-    public func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
-        subscriptions.subscribe(request, into: sink)
-    }
-
-    /// As above, for the keys of the rows of a table that change.
-    public func follow(_ table: String, into sink: any TableSink) -> @Sendable () -> Void { subscriptions.follow(table, into: sink) }
-
-    /// Tells `sink` every change of every replicated row, behind the change `last` or from now on.
-    ///
-    /// - Returns: what is to be called when the client is gone.
-    public func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
-        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
-        return subscriptions.followChanges(after: last, into: sink)
     }
 
     /// Brings the database to the schema of `files`.
@@ -297,9 +266,10 @@ public final class NodeRuntime: AgentBackend {
     public func members() async -> [Member] { await ask { $0.members } ?? [] }
 
     /// A snapshot of the node; nil after `shutdown()`.
-    public func status() async -> AgentStatus? {
+    public func status() async -> TelemetrySnapshot? {
         guard let seen = await ask({ ($0.status(), $0.sampleHealth()) }), var status = seen.0, let look = seen.1 else { return nil }
         (status.problems, status.freeBytes) = healthMonitor.take(look)
+        status.healthProblems = healthMonitor.watch.withLock { $0.healthProblems }
         return status
     }
 

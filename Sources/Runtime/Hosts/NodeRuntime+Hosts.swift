@@ -3,7 +3,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-extension NodeRuntime: HostSource {
+extension NodeRuntime {
     /// How long a look waits for members that were just asked for their lags, and how often it sees whether they have answered.
     private static let lagPatience = Duration.milliseconds(400)
     private static let lagLook = Duration.milliseconds(20)

@@ -33,9 +33,13 @@ extension NodeRuntime {
 
     /// Releases the entry with this `QuarantineReport.id`, or all entries, and returns them. The work is retried by the next review, so
     /// that the caller can answer before it crashes again.
-    package func retryQuarantined(_ id: String?) async throws(StoreError) -> [QuarantineReport] {
-        try await writer.request(lane: .control, timeout: nil) { [quarantine] (_: Store) throws(StoreError) in quarantine?.retry(id) ?? [] }
+    package func releaseFromQuarantine(_ id: String?) async throws(StoreError) -> [QuarantinedItem] {
+        try await writer.request(lane: .control, timeout: nil) { [quarantine] (_: Store) throws(StoreError) in
+            (quarantine?.retry(id) ?? []).map { QuarantinedItem($0) }
+        }
     }
+
+    package var quarantinedItems: [QuarantinedItem] { quarantine?.reports.map { QuarantinedItem($0) } ?? [] }
 
     /// Keeps the store in step with the quarantine. Entries only come at a start, so this ends with the last one.
     func keepReviewingQuarantine() {
@@ -55,7 +59,15 @@ extension NodeRuntime {
     }
 }
 
-extension AgentStatus {
+extension QuarantinedItem {
+    fileprivate init(_ report: QuarantineReport) {
+        self.init(
+            id: report.id, work: report.entry.work, template: report.template, cause: report.cause, crashes: Int(report.entry.crashes),
+            since: report.since, problem: report.problem)
+    }
+}
+
+extension TelemetrySnapshot {
     /// Counts quarantined versions as gaps, also those that no peer has offered since the start and those that are buffered here.
     mutating func include(quarantined: [GuardedWork], beside ledger: VersionLedger) {
         self.quarantined = quarantined.count

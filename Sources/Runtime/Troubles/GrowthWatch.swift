@@ -10,7 +10,7 @@ struct GrowthWatch {
     private var tables: [String: (trend: Trend, isGrowing: Bool)] = [:]
 
     /// - Parameter hasCaughtUp: false: rows come because they were missing, which says nothing of the table.
-    mutating func look(at present: [NodeReading.Table], hasCaughtUp: Bool, _ settings: HealthSettings, now: Instant) -> [Symptom] {
+    mutating func look(at present: [DatabaseStatistics.Table], hasCaughtUp: Bool, _ settings: HealthSettings, now: Instant) -> [Symptom] {
         let known = tables
         tables = [:]
         guard hasCaughtUp else { return [] }

@@ -77,13 +77,13 @@ struct HealthMonitor {
     func wantsTables(now: Instant) -> Bool { !growing.isEmpty || now - tablesRead >= settings.tablePeriod }
 
     /// The next look has what this shows.
-    mutating func take(tables: [NodeReading.Table], now: Instant) {
+    mutating func take(tables: [DatabaseStatistics.Table], now: Instant) {
         tablesRead = now
         growing = growth.look(at: tables, hasCaughtUp: hasCaughtUp, settings, now: now)
     }
 
     /// The same.
-    mutating func take(subscriptions: [NodeReading.Subscription], now: Instant) {
+    mutating func take(subscriptions: [DatabaseStatistics.Subscription], now: Instant) {
         let awake = awake(at: now)
         slow = subscribers.look(at: subscriptions, awake: awake, settings, now: now)
     }

@@ -35,7 +35,7 @@ final class SharedHealthMonitor: Sendable {
     }
 }
 
-extension NodeRuntime: HealthProblemSource {
+extension NodeRuntime {
     package func healthProblems() async -> [HealthProblem] {
         guard let look = await ask({ $0.sampleHealth() }) ?? nil else { return [] }
         healthMonitor.take(look)
@@ -54,7 +54,7 @@ extension NodeRuntime: HealthProblemSource {
         let settings = driver.configuration.healthSettings
         Task { [weak self] in
             while (try? await Task.sleep(for: settings.readingPeriod)) != nil, let self, await ask({ $0.running != nil }) == true {
-                let followed = await subscriptions.loads().queries.map { NodeReading.Subscription($0) }
+                let followed = await subscriptions.loads().queries.map { DatabaseStatistics.Subscription($0) }
                 healthMonitor.watch.withLock { $0.take(subscriptions: followed, now: .now) }
                 guard healthMonitor.watch.withLock({ $0.wantsTables(now: .now) }) else { continue }
                 let tables = await census.tables()

@@ -19,7 +19,7 @@ struct SubscriberWatch {
     private var entries: [String: Entry] = [:]
 
     /// - Parameter awake: for how long the process has run without standing still: before that no listener was offered anything.
-    mutating func look(at subscriptions: [NodeReading.Subscription], awake: Duration, _ settings: HealthSettings, now: Instant)
+    mutating func look(at subscriptions: [DatabaseStatistics.Subscription], awake: Duration, _ settings: HealthSettings, now: Instant)
         -> [Symptom]
     {
         let known = entries

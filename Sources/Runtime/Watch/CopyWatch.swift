@@ -8,7 +8,7 @@ struct CopyWatch {
     static let pause = Duration.seconds(10)
 
     /// Of the copy that the node takes.
-    private(set) var progress: IncomingCopy?
+    private(set) var progress: IncomingSnapshot?
     private var toldAt = Instant.zero
 
     mutating func hear(_ news: CopyNews, now: Instant, _ logger: Logger) {
@@ -20,7 +20,7 @@ struct CopyWatch {
                     "what had come of the copy is dropped: \(reason)",
                     metadata: ["from": "\(progress.giver)", "bytes": "\(progress.bytes)"])
             }
-            (progress, toldAt) = (IncomingCopy(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)
+            (progress, toldAt) = (IncomingSnapshot(giver: giver, databaseBytes: databaseBytes, bytes: offset), now)
             logger.info(
                 offset == 0 ? "taking a copy of the database" : "going on with the copy of the database",
                 metadata: ["from": "\(giver)", "database_bytes": "\(databaseBytes)", "offset": "\(offset)"])

@@ -17,12 +17,12 @@ public struct CatalogueFeed: Sendable {
     /// Rows that are read, or taken over, in one go.
     static let batch = 200
 
-    private let backend: any AgentBackend
+    private let backend: any NodeAccess
     private let catalogue: ServiceCatalogue
     private let logger: Logger
     private let inbox = TableInbox()
 
-    public init(_ backend: any AgentBackend, into catalogue: ServiceCatalogue, logger: Logger) {
+    package init(_ backend: any NodeAccess, into catalogue: ServiceCatalogue, logger: Logger) {
         self.backend = backend
         self.catalogue = catalogue
         self.logger = logger
@@ -47,7 +47,7 @@ public struct CatalogueFeed: Sendable {
 
     private func follow() async {
         var streams: [CatalogueTable: @Sendable () -> Void] = [:]
-        func listen(_ table: CatalogueTable) { streams[table] = backend.follow(table.rawValue, into: TableBell(table, inbox)) }
+        func listen(_ table: CatalogueTable) { streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableBell(table, inbox)) }
         for table in CatalogueTable.allCases { listen(table) }
         var answered: Set<CatalogueTable> = []
         var looks: [CatalogueTable: Int] = [:]
@@ -170,7 +170,7 @@ public struct CatalogueFeed: Sendable {
 
     private func forEachBatch(of query: Statement, _ body: ([[Value]]) -> Void) async throws(CatalogueFault) {
         do throws(StoreError) {
-            let batches = try await backend.query(query, timeout: .seconds(60))
+            let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(60))
             while let batch = try await batches.next() { body(batch) }
         } catch {
             throw CatalogueFault("\(error)")

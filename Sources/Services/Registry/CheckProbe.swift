@@ -25,13 +25,13 @@ struct CheckProbe: Sendable {
     }
 
     private let client = ProbeClient()
-    private let backend: any AgentBackend
+    private let backend: any NodeAccess
     private let host: String
 
     /// - Parameters:
     ///   - backend: knows the checks that aliases look at.
     ///   - host: the name of this host in the tables.
-    init(_ backend: any AgentBackend, host: String) {
+    init(_ backend: any NodeAccess, host: String) {
         self.backend = backend
         self.host = host
     }
@@ -149,7 +149,7 @@ struct CheckProbe: Sendable {
     }
 
     private func rows(_ question: Statement, _ check: CheckDefinition) async throws(StoreError) -> [[Value]] {
-        let batches = try await backend.query(question, timeout: check.timeout)
+        let batches = try await backend.sql(for: .anonymous).query(question, timeout: check.timeout)
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }
         return rows

@@ -66,7 +66,7 @@ extension ServiceRegistry {
 
     private func names(_ query: Statement) async throws(RegistryFault) -> [String] {
         do throws(StoreError) {
-            let batches = try await backend.query(query, timeout: .seconds(30))
+            let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
             var names: [String] = []
             while let batch = try await batches.next() { names += batch.map { $0[0].name } }
             return names

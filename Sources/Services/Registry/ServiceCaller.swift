@@ -34,11 +34,7 @@ package struct ServiceCaller: Sendable {
 }
 
 extension ServiceRegistry {
-    /// The node, for writing. The door has judged the caller and the statements are ours, so of its rights only the name counts.
-    var writingBackend: any AgentBackend {
-        guard let name = ServiceCaller.writer, let node = backend as? any Restricting else { return backend }
-        var rights = Rights.everything
-        rights.name = name
-        return node.restricted(to: rights)
-    }
+    /// SQL access for the registry's writes. The listener has already authorized the caller and the statements are the registry's own,
+    /// so only the caller's name is passed on.
+    var writingAccess: any SQLAccess { backend.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous) }
 }

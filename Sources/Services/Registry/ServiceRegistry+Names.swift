@@ -125,7 +125,7 @@ extension ServiceRegistry {
     }
 
     private func all(_ query: Statement) async throws(StoreError) -> [[Value]] {
-        let batches = try await backend.query(query, timeout: .seconds(30))
+        let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }
         return rows

@@ -83,7 +83,7 @@ extension ServiceRegistry {
 
     private func ownRows(of table: CatalogueTable) async throws(StoreError) -> RowBatches {
         let query = Statement(table.query + " WHERE node = ? AND source = 'patina'", .positional([.text(rows.host)]))
-        return try await backend.query(query, timeout: .seconds(30))
+        return try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
     }
 
     /// Writes rows as they should be by now: somebody may have registered something else since they were read.

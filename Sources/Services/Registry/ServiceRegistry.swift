@@ -41,7 +41,7 @@ public actor ServiceRegistry {
         case caller
     }
 
-    let backend: any AgentBackend
+    let backend: any NodeAccess
     let rows: ServiceRows
     let journal: ServiceJournal
     let logger: Logger
@@ -81,15 +81,15 @@ public actor ServiceRegistry {
     ///   - path: of the file with the definitions.
     ///   - copiesConsul: this agent copies the services of a Consul beside it. Once it does not any more, what it copied goes.
     ///   - wallClock: milliseconds since 1970, for `updated_at`.
-    public init(
-        _ backend: any AgentBackend, host: String, path: String, copiesConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
+    package init(
+        _ backend: any NodeAccess, host: String, path: String, copiesConsul: Bool, wallClock: @escaping @Sendable () -> Int64,
         logger: Logger
     ) {
         self.init(backend, host: host, path: path, copiesConsul: copiesConsul, rounds: Rounds(), wallClock: wallClock, logger: logger)
     }
 
     init(
-        _ backend: any AgentBackend, host: String, path: String, copiesConsul: Bool = false, rounds: Rounds,
+        _ backend: any NodeAccess, host: String, path: String, copiesConsul: Bool = false, rounds: Rounds,
         wallClock: @escaping @Sendable () -> Int64, logger: Logger
     ) {
         self.backend = backend
@@ -342,12 +342,12 @@ public actor ServiceRegistry {
     func write(_ statements: [Statement]) async throws(RegistryFault) {
         do throws(StoreError) {
             do throws(StoreError) {
-                _ = try await writingBackend.transact(statements, timeout: .seconds(30))
+                _ = try await writingAccess.transact(statements, timeout: .seconds(30))
             } catch {
                 // Where no door of services stands open, the first service needs them.
                 guard ServiceTables.isMissing(error) else { throw error }
                 _ = try await ServiceTables.provide(backend)
-                _ = try await writingBackend.transact(statements, timeout: .seconds(30))
+                _ = try await writingAccess.transact(statements, timeout: .seconds(30))
             }
         } catch {
             throw RegistryFault("\(error)", .failed)

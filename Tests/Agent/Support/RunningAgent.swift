@@ -4,9 +4,9 @@ import Testing
 @testable import PatinaAgent
 
 /// Runs an agent until `body` is done, and demands that it then ends in time and without an error.
-func withRunningAgent(_ agent: Agent, _ body: @escaping @Sendable (Agent.Addresses) async throws -> Void) async throws {
+func withRunningAgent(_ agent: Agent, _ body: @escaping @Sendable (AgentAddresses) async throws -> Void) async throws {
     var agent = agent
-    let ready = OneShot<Agent.Addresses?>()
+    let ready = OneShot<AgentAddresses?>()
     agent.onReady = { ready.complete($0) }
     let running = Task { [agent] in
         defer { ready.complete(nil) }

@@ -6,7 +6,7 @@ import PatinaStore
 /// A store behind the HTTP API that answers on the thread that asks. It knows queries and transactions alone.
 ///
 /// Unchecked: there is one thread.
-final class StoreBackend: AgentBackend, @unchecked Sendable {
+final class StoreBackend: ClientAccess, SQLAccess, @unchecked Sendable {
     private let store: Store
     private let reader: StoreReader
 
@@ -28,6 +28,8 @@ final class StoreBackend: AgentBackend, @unchecked Sendable {
     }
 
     var actor: ActorID { store.actor }
+
+    func sql(for principal: Principal) -> any SQLAccess { self }
 
     func transact(
         _ statements: [Statement], key: RequestKey?, timeout: Duration?,
@@ -58,16 +60,12 @@ final class StoreBackend: AgentBackend, @unchecked Sendable {
     func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome { throw .closed }
     func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches { throw .closed }
     func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void { {} }
-    func follow(_ table: String, into sink: any TableSink) -> @Sendable () -> Void { {} }
-    func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void { {} }
+    func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void { {} }
+    func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void { {} }
     func confirm(
-        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, patience: Duration
+        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
     ) async -> ConfirmedVersion { ConfirmedVersion(version: version, holders: [], missing: []) }
-    func waitUntilSeen(_ versions: [ActorVersion], patience: Duration) async -> Bool { false }
+    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool { false }
     func hasCaughtUp() async -> Bool { true }
-    func members() async -> [Member] { [] }
-    func status() async -> AgentStatus? { nil }
-    func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport { throw .closed }
-    func rejoin() async {}
-    func closeConnections() async {}
+    func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? { nil }
 }

@@ -92,7 +92,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
         _ = watch.take(HealthMonitor.Look(at: .zero, wall: 0))
         func wantsMore(after rows: Int, hour: Int) -> Bool {
-            var table = NodeReading.Table(name: "events")
+            var table = DatabaseStatistics.Table(name: "events")
             table.rows = UInt64(rows)
             watch.take(tables: [table], now: instantAt(hour * 3_600))
             return watch.wantsTables(now: instantAt(hour * 3_600 + 30))

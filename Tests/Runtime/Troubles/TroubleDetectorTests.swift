@@ -105,7 +105,7 @@ import Testing
     private func growing(_ settings: HealthSettings = HealthSettings(), hasCaughtUp: Bool = true, _ rows: (Int) -> Int) -> [Int] {
         var watch = GrowthWatch()
         return (0..<96).filter { hour in
-            var table = NodeReading.Table(name: "Events")
+            var table = DatabaseStatistics.Table(name: "Events")
             table.rows = UInt64(rows(hour))
             return !watch.look(at: [table], hasCaughtUp: hasCaughtUp, settings, now: instantAt(hour * 3_600)).isEmpty
         }
@@ -136,7 +136,7 @@ import Testing
     private func slow(awake: Int = 900, _ looks: [(backlog: UInt64, stalled: Int)]) -> [Bool] {
         var watch = SubscriberWatch()
         return looks.enumerated().map { number, look in
-            var subscription = NodeReading.Subscription(id: "a", sql: "SELECT 1")
+            var subscription = DatabaseStatistics.Subscription(id: "a", sql: "SELECT 1")
             (subscription.listeners, subscription.backlog, subscription.stalled) = (1, look.backlog, .seconds(look.stalled))
             return !watch.look(at: [subscription], awake: .seconds(awake), settings, now: instantAt(number * 30)).isEmpty
         }

@@ -1,0 +1,79 @@
+import PatinaFeeds
+import PatinaProtocol
+import PatinaStore
+
+/// Hands out SQL access to a node. A front end cannot reach the tables without naming a principal.
+package protocol SQLProvider: Sendable {
+    /// The identity of the node's database.
+    var actor: ActorID { get }
+
+    /// Returns access that is limited to the principal's rights and attributes writes to it. It is cheap enough to call per request.
+    func sql(for principal: Principal) -> any SQLAccess
+}
+
+/// Transactions, queries and subscriptions on behalf of one principal.
+///
+/// Rights are checked when a statement is compiled, and a violation is reported as an error with `isForbidden`. A table that the
+/// principal may not see is rejected in the same way as one that does not exist.
+package protocol SQLAccess: Sendable {
+    /// Runs the statements in one transaction and returns once it is committed.
+    func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome
+
+    /// Runs a transaction for a caller that cannot suspend, such as an event loop. `answer` is called once, on the thread that has the
+    /// result. The next transaction waits until it returns.
+    ///
+    /// - Parameter key: an idempotency key. A retry with the same key is not run again.
+    /// - Returns: a function that cancels the transaction unless it is already committed.
+    func transact(
+        _ statements: [Statement], key: RequestKey?, timeout: Duration?,
+        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    ) -> @Sendable () -> Void
+
+    /// Starts a query. Rows are read as the caller consumes them, never far ahead.
+    func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches
+
+    /// Starts a query whose rows go to `sink`, on the thread that reads them.
+    ///
+    /// - Returns: a function that cancels the query.
+    func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void
+
+    /// Subscribes to a query: `sink` receives its rows and then every change to them.
+    ///
+    /// - Returns: a function that unsubscribes.
+    func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void
+
+    /// Sends `sink` the primary key of each row of the table that changes.
+    ///
+    /// - Returns: a function that unsubscribes.
+    func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void
+
+    /// Sends `sink` every change to a replicated row, starting after the change `last`, or now if that is nil.
+    ///
+    /// - Returns: a function that unsubscribes.
+    func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void
+
+    /// Waits until enough other members have stored a version that this node wrote.
+    ///
+    /// - Returns: the members that have it, which are fewer than wanted if the timeout expired.
+    func confirm(_ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration) async -> ConfirmedVersion
+
+    /// Waits until queries see these versions. Returns false if the timeout expires first.
+    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool
+}
+
+/// The rows of a query, in batches, pulled by the consumer: the query rests while nobody asks.
+public struct RowBatches: Sendable {
+    public let columns: [String]
+    private let pull: @Sendable () async throws(StoreError) -> [[Value]]?
+
+    /// - Parameters:
+    ///   - columns: the names of the columns.
+    ///   - pull: gives the next rows, at least one; nil after the last. Never called concurrently.
+    public init(columns: [String], pull: @escaping @Sendable () async throws(StoreError) -> [[Value]]?) {
+        self.columns = columns
+        self.pull = pull
+    }
+
+    /// The next rows; nil after the last.
+    public func next() async throws(StoreError) -> [[Value]]? { try await pull() }
+}

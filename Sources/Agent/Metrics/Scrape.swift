@@ -1,0 +1,158 @@
+import Glibc
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+
+/// All that one scrape is answered from.
+struct Scrape: Sendable {
+    var status: TelemetrySnapshot
+    /// Each under the name of its label; none where tables are not to be told.
+    var tables: [DatabaseStatistics.Table] = []
+    /// Of all tables since the start, those that are gone included.
+    var conflicts: UInt64 = 0
+    /// Of the writes of each region, under the name of its label.
+    var lags: [(region: String, median: Duration, percentile99: Duration)] = []
+    var lagTotals: [(name: String, item: LagTotal)] = []
+    /// Seconds until each ends, by what it is for.
+    var certificates: [(use: String, seconds: Int)] = []
+    /// Bytes, by the name of the budget.
+    var memoryLimits: [(budget: String, bytes: Int)] = []
+    var process: ProcessFigures?
+
+    var metrics: NodeMetrics { status.metrics ?? NodeMetrics() }
+    var database: DatabaseStatistics { status.database ?? DatabaseStatistics() }
+    var ownHost: HostReport? { status.hosts.first(where: \.isSelf) }
+    /// The health report that this node sends to other members.
+    var condition: MemberCondition? { ownHost?.condition }
+
+    /// As `patina status` has them. Gaps alone are none while sync fetches what lies above all that is here, as for a new node.
+    var missingVersions: UInt64 { max(UInt64(clamping: status.gaps), condition.map { $0.behind > .zero ? $0.missingVersions : 0 } ?? 0) }
+
+    var others: [Member] { status.members.filter { $0.record.actor != status.actor } }
+}
+
+/// Gives names of their own to so many values of a label, and `other` to the rest. Who has one keeps it as long as it is there, so that
+/// counters do not move from one series to another.
+struct BoundedLabel: Sendable {
+    static let other = "other"
+
+    let limit: Int
+    private var named: Set<String> = []
+
+    init(limit: Int) { self.limit = limit }
+
+    /// - Parameter join: adds an item to one with the same label.
+    /// - Returns: in ascending order of label, each label once.
+    mutating func group<Item>(_ items: [(name: String, item: Item)], join: (inout Item, Item) -> Void) -> [(name: String, item: Item)] {
+        named.formIntersection(items.map(\.name))
+        var groups: [String: Item] = [:]
+        for (name, item) in items {
+            if named.count < limit { named.insert(name) }
+            let label = named.contains(name) ? name : Self.other
+            if var known = groups[label] {
+                join(&known, item)
+                groups[label] = known
+            } else {
+                groups[label] = item
+            }
+        }
+        return groups.map { (name: $0.key, item: $0.value) }.sorted { $0.name < $1.name }
+    }
+}
+
+/// The sum of counters of which some end. Prometheus would take a sum that falls for that of a new process, and all of it for new.
+struct LastingSum: Sendable {
+    private var last: [String: UInt64] = [:]
+    private var sum: UInt64 = 0
+
+    /// - Parameter counters: all that there are now. One that has fallen has begun anew.
+    mutating func total(_ counters: [(name: String, value: UInt64)]) -> UInt64 {
+        let present = Dictionary(counters, uniquingKeysWith: &+)
+        for (name, value) in present {
+            let before = last[name] ?? 0
+            sum &+= value >= before ? value - before : value
+        }
+        last = present
+        return sum
+    }
+}
+
+/// The labels whose values users choose.
+struct ScrapeLabels: Sendable {
+    var tables = BoundedLabel(limit: 200)
+    var regions = BoundedLabel(limit: 48)
+
+    mutating func bounded(_ all: [DatabaseStatistics.Table]) -> [DatabaseStatistics.Table] {
+        tables.group(all.map { ($0.name, $0) }) { sum, table in
+            sum.rows = sum.rows.flatMap { rows in table.rows.map { rows + $0 } }
+            sum.bytes = sum.bytes.flatMap { bytes in table.bytes.map { bytes + $0 } }
+            sum.changes += table.changes
+            sum.localCells += table.localCells
+            sum.remoteCells += table.remoteCells
+        }.map { name, table in
+            var table = table
+            table.name = name
+            return table
+        }
+    }
+
+    /// Regions keep their labels from here for the quantiles, because every region with quantiles has a total.
+    mutating func bounded(_ totals: [String: LagTotal]) -> [(name: String, item: LagTotal)] {
+        regions.group(totals.sorted { $0.key < $1.key }.map { ($0.key.isEmpty ? "none" : $0.key, $0.value) }) { $0.add($1) }
+    }
+
+    /// Quantiles cannot be added up: of regions that share a label the slowest is told.
+    func bounded(_ lags: [ArrivalLag]) -> [(region: String, median: Duration, percentile99: Duration)] {
+        let named = lags.compactMap { lag -> (name: String, item: ArrivalLag)? in
+            if case .region(let name) = lag.origin { (name.isEmpty ? "none" : name, lag) } else { nil }
+        }
+        // A copy, so that an idle region does not lose the label of its total.
+        var regions = regions
+        return regions.group(named) { slowest, lag in
+            (slowest.median, slowest.percentile99) = (max(slowest.median, lag.median), max(slowest.percentile99, lag.percentile99))
+        }.map { ($0.name, $0.item.median, $0.item.percentile99) }
+    }
+}
+
+/// What the system says of this process.
+struct ProcessFigures: Sendable {
+    var processorSeconds = 0.0
+    var residentBytes = 0
+    var virtualBytes = 0
+    var threads = 0
+    var descriptorLimit = 0
+    /// Nil when none is left to look with.
+    var descriptors: Int?
+    /// Seconds since 1970.
+    var started = 0.0
+
+    /// Found once: it must not follow a wall clock that is set.
+    private static let start: Double? = {
+        guard let ticks = field(22, of: fields) else { return nil }
+        var sinceBoot = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &sinceBoot)
+        let age = Double(sinceBoot.tv_sec) + Double(sinceBoot.tv_nsec) / 1e9 - Double(ticks) / Double(sysconf(Int32(_SC_CLK_TCK)))
+        return (Double(unixMilliseconds()) / 1_000 - age).rounded()
+    }()
+
+    /// Those of proc_pid_stat(5) behind the program's name, which may have blanks in it.
+    private static var fields: [Substring] {
+        guard let text = try? Files.text("/proc/self/stat"), let name = text.lastIndex(of: ")") else { return [] }
+        return text[text.index(after: name)...].split(separator: " ")
+    }
+
+    private static func field(_ number: Int, of fields: [Substring]) -> Int? { fields.dropFirst(number - 3).first.flatMap { Int($0) } }
+
+    /// Nil without `/proc`.
+    static func read() -> ProcessFigures? {
+        let fields = fields
+        guard let user = field(14, of: fields), let system = field(15, of: fields), let threads = field(20, of: fields),
+            let virtual = field(23, of: fields), let pages = field(24, of: fields), let start
+        else { return nil }
+        return ProcessFigures(
+            processorSeconds: Double(user + system) / Double(sysconf(Int32(_SC_CLK_TCK))),
+            residentBytes: pages * sysconf(Int32(_SC_PAGESIZE)), virtualBytes: virtual, threads: threads, descriptorLimit: OpenFiles.limit,
+            // The list has the one that it is read with.
+            descriptors: (try? Files.list("/proc/self/fd")).map { $0.count - 1 }, started: start)
+    }
+}

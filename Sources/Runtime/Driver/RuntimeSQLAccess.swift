@@ -1,0 +1,60 @@
+import PatinaAccess
+import PatinaFeeds
+import PatinaProtocol
+import PatinaStore
+
+extension NodeRuntime: SQLProvider {
+    package func sql(for principal: Principal) -> any SQLAccess { RuntimeSQLAccess(node: self, bearer: principal.rights.map { Bearer($0) }) }
+}
+
+/// A running node's `SQLAccess`. It only attaches the principal to each request; rights are checked where statements are compiled.
+private struct RuntimeSQLAccess: SQLAccess {
+    let node: NodeRuntime
+    /// Nil for the anonymous principal.
+    let bearer: Bearer?
+
+    func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
+        try await node.transact(statements, by: bearer, timeout: timeout)
+    }
+
+    func transact(
+        _ statements: [Statement], key: RequestKey?, timeout: Duration?,
+        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    ) -> @Sendable () -> Void {
+        node.transact(statements, key: key, by: bearer, timeout: timeout, answer: answer)
+    }
+
+    func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {
+        RowBatches(try await node.readers.stream(statement, by: bearer, timeout: timeout))
+    }
+
+    func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void {
+        let query = node.readers.query(statement, by: bearer, timeout: timeout, into: sink)
+        return { [readers = node.readers] in readers.cancel(query) }
+    }
+
+    func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
+        node.subscriptions.subscribe(request, by: bearer, into: sink)
+    }
+
+    func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void {
+        node.subscriptions.follow(table, by: bearer, into: sink)
+    }
+
+    func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
+        // The first who asks makes the node keep a history.
+        guard bearer?.rights.followsNothing != true else { throw .forbidden("this token may not follow any table", sql: nil) }
+        try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
+        return node.subscriptions.followChanges(after: last, by: bearer, into: sink)
+    }
+
+    func confirm(
+        _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration
+    ) async -> ConfirmedVersion {
+        await node.confirm(version, by: wanted, isRegional: isRegional, patience: timeout)
+    }
+
+    func waitUntilSeen(_ versions: [ActorVersion], timeout: Duration) async -> Bool {
+        await node.waitUntilSeen(versions, patience: timeout)
+    }
+}

@@ -140,7 +140,6 @@ public struct Agent: Sendable {
         doors.report(templates)
         reloader.begin { [logger] in await doors.reload(logger) }
         announce(doors.addresses, node.actor, notifier)
-        MappedCode.letGo()
         let watchdog = notifier.feedWatchdog {
             await node.ping()
             await doors.ping()

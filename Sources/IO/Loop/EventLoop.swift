@@ -35,8 +35,6 @@ public final class EventLoop: @unchecked Sendable {
     private let ended = OneShot<Void>()
 
     // What only the thread touches.
-    /// For long work that nobody waits for.
-    package let courtesy = Courtesy()
     @exclusivity(unchecked) private var local: [Work] = []
     @exclusivity(unchecked) private var deadlines = DeadlineHeap<Deadline>()
     private var cancelledDeadlines = 0

@@ -52,9 +52,6 @@ public struct ThreadNumber: Hashable, Sendable {
     /// From now on the thread gets processor time only as far as others of this machine leave it. Cannot be taken back.
     public func giveWay() { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(bitPattern: number), 15) }
 
-    /// How long the thread runs before others have their turn. Nil where the system does not say, or schedules it in another way.
-    package var slice: Duration? { attributes.flatMap { $0[Self.sliceWord] > 0 ? .nanoseconds($0[Self.sliceWord]) : nil } }
-
     /// Since Linux 6.12 a thread that wakes goes before those with a longer slice, and gets no larger a share for it. Needs no privilege;
     /// earlier kernels ignore it.
     package func ask(forSlice slice: Duration) {

@@ -118,10 +118,8 @@ struct CompressedFormat {
     ///
     /// - Parameters:
     ///   - dictionary: one that the reader has mentioned.
-    ///   - between: is called after each that is full.
     func writePieces(
-        of bytes: ArraySlice<UInt8>, with dictionary: CompressionDictionary? = nil, packing: Bool, to result: inout [UInt8],
-        between: () -> Void = {}
+        of bytes: ArraySlice<UInt8>, with dictionary: CompressionDictionary? = nil, packing: Bool, to result: inout [UInt8]
     ) {
         var rest = bytes
         var size = CompressionLimits.pieceBytes
@@ -141,7 +139,6 @@ struct CompressedFormat {
                 Self.write(header: piece.count << 1, to: &result)
                 result += piece
             }
-            if piece.count == size { between() }
         }
     }
 

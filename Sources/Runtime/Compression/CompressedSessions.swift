@@ -51,8 +51,7 @@ extension PeerCompression {
 
     /// What the transport is to write for these bytes of the node.
     ///
-    /// - Parameter between: is called now and then while many are compressed.
-    func encode(_ bytes: [UInt8], in session: SessionID, between: () -> Void = {}) -> [UInt8] {
+    func encode(_ bytes: [UInt8], in session: SessionID) -> [UInt8] {
         guard isEnabled else { return bytes }
         var sent = bytes
         switch sessions.outgoing[session] {
@@ -71,7 +70,7 @@ extension PeerCompression {
             let theirs = sessions.incoming[session]?.theirs
             let dictionary = ownDictionary.flatMap { $0.fingerprint == theirs ? $0 : nil }
             // Every build that mentions one reads packed digits, whichever address it calls from.
-            format.writePieces(of: bytes[...], with: dictionary, packing: packing || theirs != nil, to: &sent, between: between)
+            format.writePieces(of: bytes[...], with: dictionary, packing: packing || theirs != nil, to: &sent)
         case nil: break
         }
         counted.rawBytes += UInt64(bytes.count)

@@ -81,7 +81,7 @@ extension NodeDriver {
         former.copies.stop()
         former.writer.perform(.read(ReadRequest(copy: .dropTaken))) { _ in }
         watch?.hear(CopyTask.dropTaken, now: .now)
-        let copies = CopyThread(former.readers.source, writer: former.writer.thread)
+        let copies = CopyThread(former.readers.source)
         running = Running(
             node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,
             copies: copies)

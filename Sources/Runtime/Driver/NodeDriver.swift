@@ -121,7 +121,7 @@ final class NodeDriver: @unchecked Sendable {
             node: Node(configuration: start.node, ledger: start.ledger, members: start.members), transport: start.transport,
             writer: start.writer, readers: start.readers, recorder: start.recorder,
             members: MemberWriter(start.writer, loop: loop, logger: logger),
-            copies: CopyThread(start.readers.source, writer: start.writer.thread))
+            copies: CopyThread(start.readers.source))
         running?.node.recall(absentVersions: start.absentVersions)
         start.recorder?.begin(
             start.node, ledger: start.ledger, members: start.members, absentVersions: start.absentVersions, wall: systemWallClock(),
@@ -310,7 +310,7 @@ final class NodeDriver: @unchecked Sendable {
             compression?.opened(session, with: address)
             running?.transport.openSession(session, to: address)
         case .writeSession(let session, let bytes):
-            guard let encoded = compression?.encode(bytes, in: session, between: { loop.courtesy.offer() }) else { return }
+            guard let encoded = compression?.encode(bytes, in: session) else { return }
             running?.transport.writeSession(session, encoded)
         case .finishSession(let session):
             compression?.finished(session)
@@ -353,7 +353,6 @@ final class NodeDriver: @unchecked Sendable {
             if let task = request.copy { watch?.hear(task, now: .now) }
             if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
             if let task = request.copy {
-                if case .read = task { loop.courtesy.keep(for: CopyThread.courteousTime) }
                 return running?.copies.perform(task) { answer(.copied($0)) } ?? ()
             }
             running?.readers.read(request, completion: answer)

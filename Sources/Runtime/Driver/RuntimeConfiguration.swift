@@ -1,5 +1,6 @@
 import PatinaFeeds
 import PatinaIO
+import PatinaLogging
 import PatinaProtocol
 import PatinaStore
 
@@ -79,4 +80,28 @@ public struct RuntimeConfiguration: Sendable {
     package static func network(cluster: UInt16, member: UInt16?) -> UInt16 { cluster ^ (member.map { $0 &+ 1 } ?? 0).byteSwapped }
 
     func network(of cluster: UInt16) -> UInt16 { Self.network(cluster: cluster, member: member) }
+}
+
+extension RuntimeConfiguration {
+    /// The address to tell others. `bound` has the port that the system chose.
+    ///
+    /// - Parameters:
+    ///   - members: addresses of members that are remembered.
+    ///   - isCertified: whether the node's certificate names the host of an address.
+    func advertisedAddress(
+        bound: Address, members: [Address] = [], isCertified: @escaping (Address) -> Bool = { _ in false }, logger: Logger? = nil
+    ) -> Address {
+        if let advertised {
+            return advertised.port == 0 ? Address(high: advertised.high, low: advertised.low, port: bound.port) : advertised
+        }
+        guard bound.isWildcard else { return bound }
+        let known = bootstrap.compactMap { text in if case .address(let address)? = try? BootstrapEntry(text) { [address] } else { nil } }
+        var choice = AddressChoice.ofMachine
+        choice.isCertified = isCertified
+        let chosen = choice.candidates(bound: bound, bootstrap: known, members: members)[0]
+        logger?.notice(
+            "the socket listens on all interfaces and no external address is configured; advertising the one from which others are reached",
+            metadata: ["bound": "\(bound)", "advertised": "\(chosen)"])
+        return chosen
+    }
 }

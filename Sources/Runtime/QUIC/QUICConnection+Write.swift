@@ -80,12 +80,8 @@ extension QUICConnection {
         if batch.total > 0, hasCompleted, failure == 0 {
             ngtcp2_conn_update_pkt_tx_time(handle, now.timestamp)
         }
-        if batch.total >= Self.bulkBytes { endpoint.loop.courtesy.offer() }
         return failure
     }
-
-    /// So much in one go is no probe, and no news that anybody waits for.
-    private static let bulkBytes = 8 << 10
 
     /// Opens streams for what waits at the peer, as far as the peer allows and this connection is the chosen one.
     private func feed() {

@@ -17,18 +17,10 @@ final class CopyThread: Sendable {
         var isStopped = false
     }
 
-    /// The writer's while this thread is there. Making and sending keep two processors busy, and a commit wakes several times: with the
-    /// usual slice it would wait for the end of theirs each time. A low priority of this thread does not help it, and can starve the copy.
-    private static let writerSlice = Duration.microseconds(200)
-
-    /// So long after a task has begun, this thread and the one that sends what it reads let others go first (`Courtesy`).
-    static let courteousTime = Duration.seconds(1)
-
     private let readers: ReaderSource
-    private let writer: ThreadNumber
     private let state = Monitor(State())
 
-    init(_ readers: ReaderSource, writer: ThreadNumber) { (self.readers, self.writer) = (readers, writer) }
+    init(_ readers: ReaderSource) { self.readers = readers }
 
     /// - Parameter answer: called on the thread, unless it is stopped before.
     func perform(_ task: CopyTask, answer: @escaping @Sendable (CopyResult) -> Void) {
@@ -44,15 +36,8 @@ final class CopyThread: Sendable {
     func stop() { state.withLockSignalling { $0.isStopped = true } }
 
     private func run() {
-        let usual = ThreadNumber.current.slice
-        if let usual { writer.ask(forSlice: min(usual, Self.writerSlice)) }
-        defer { if let usual { writer.ask(forSlice: usual) } }
-        let courtesy = Courtesy()
         let source = CopySource(readers)
-        while let job = next(isIdle: source.isIdle) {
-            courtesy.keep(for: Self.courteousTime)
-            job.answer(source.perform(job.task) { courtesy.offer() })
-        }
+        while let job = next(isIdle: source.isIdle) { job.answer(source.perform(job.task)) }
     }
 
     /// Nil when the thread is to end.

@@ -84,8 +84,6 @@ final class WriterThread: Sendable {
     private let drained = OneShot<Void>()
     /// The store is closed.
     private let closed = OneShot<Void>()
-    /// It is made on its own thread.
-    let thread = ThreadNumber.current
 
     private init(
         _ interrupter: Interrupter, bounds: WriterBounds, maintenance: MaintenanceConfiguration, watchdog: Watchdog,

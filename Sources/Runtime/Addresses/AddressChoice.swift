@@ -1,4 +1,3 @@
-import PatinaLogging
 import PatinaProtocol
 
 /// Which of its machine's addresses a node tells others, when its configuration names none: the one from which it reaches them.
@@ -84,30 +83,6 @@ struct AddressChoice {
 
 extension AddressChoice.Interface {
     fileprivate func isInner(_ names: [String]) -> Bool { names.contains { name.hasPrefix($0) } }
-}
-
-extension RuntimeConfiguration {
-    /// The address to tell others. `bound` has the port that the system chose.
-    ///
-    /// - Parameters:
-    ///   - members: addresses of members that are remembered.
-    ///   - isCertified: whether the node's certificate names the host of an address.
-    func advertisedAddress(
-        bound: Address, members: [Address] = [], isCertified: @escaping (Address) -> Bool = { _ in false }, logger: Logger? = nil
-    ) -> Address {
-        if let advertised {
-            return advertised.port == 0 ? Address(high: advertised.high, low: advertised.low, port: bound.port) : advertised
-        }
-        guard bound.isWildcard else { return bound }
-        let known = bootstrap.compactMap { text in if case .address(let address)? = try? BootstrapEntry(text) { [address] } else { nil } }
-        var choice = AddressChoice.ofMachine
-        choice.isCertified = isCertified
-        let chosen = choice.candidates(bound: bound, bootstrap: known, members: members)[0]
-        logger?.notice(
-            "the socket listens on all interfaces and no external address is configured; advertising the one from which others are reached",
-            metadata: ["bound": "\(bound)", "advertised": "\(chosen)"])
-        return chosen
-    }
 }
 
 extension Address {

@@ -7,9 +7,6 @@ import PatinaStore
 
 /// A node with everything that its users touch: the HTTP API and the admin socket.
 public struct Agent: Sendable {
-    /// Starts the node. Throws `StoreError`, `AgentError`, or what the node says.
-    typealias NodeStarter = @Sendable (AgentConfiguration, Logger) async throws -> any AgentNode
-
     public let configuration: AgentConfiguration
     /// The file that the configuration came from: it is read again on SIGHUP and `patina reload`. Nil: nothing is.
     public var configurationFile: String?
@@ -129,7 +126,6 @@ public struct Agent: Sendable {
         listeners.report(templates)
         reloader.begin { [logger] in await listeners.reload(logger) }
         announce(listeners.addresses, node.actor, notifier)
-        MappedCode.letGo()
         let watchdog = notifier.feedWatchdog {
             await node.ping()
             await listeners.ping()

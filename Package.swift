@@ -66,7 +66,8 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"], path: "Sources/Access",
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"],
+            path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",

@@ -50,7 +50,7 @@ public final class HTTPServer: Sendable {
         APIHandler(
             backend: backend,
             authorization: Authorization(
-                endpointName: configuration.endpointName, 
+                endpointName: configuration.endpointName,
                 authenticator: Authenticator(sharedToken: configuration.bearerToken, namedTokens: configuration.tokens)),
             limits: configuration.limits,
             crossOrigin: CrossOrigin(

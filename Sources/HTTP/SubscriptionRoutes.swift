@@ -90,6 +90,7 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(sql(for: call).subscribe(toTable: call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
+        call.exchange.onGone(
+            sql(for: call).subscribe(toTable: call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
     }
 }

@@ -48,7 +48,9 @@ extension AdminService {
     }
 
     /// See `AdminCommand.allMembers`.
-    func allMembers() async -> [AdminResponse] { await ClusterStatusCollector(backend: backend).hosts().map { .json($0.json) } + [.success] }
+    func allMembers() async -> [AdminResponse] {
+        await ClusterStatusCollector(backend: backend).hosts().map { .json($0.json) } + [.success]
+    }
 
     /// Other members are not asked how long writes take to get to them: monitors send this all the time.
     func overview() async -> [AdminResponse] {

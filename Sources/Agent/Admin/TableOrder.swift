@@ -69,7 +69,8 @@ public enum TableOrder: Hashable, Sendable {
         let wanted = others.count { $0.state.isPresent && !isUnable($0) }
         var holders = Set<ActorID>()
         if let version, wanted > 0 {
-            holders = Set(await node.sql(for: .anonymous).confirm(version, by: .atLeast(wanted), isRegional: false, timeout: .seconds(wait)).holders)
+            holders = Set(
+                await node.sql(for: .anonymous).confirm(version, by: .atLeast(wanted), isRegional: false, timeout: .seconds(wait)).holders)
         }
         let rest = others.filter { isUnable($0) || !holders.contains($0.record.actor) }
         let document = JSONValue.members(

@@ -87,7 +87,8 @@ final class CertificateKeeper: Sendable {
     ///   - identity: of the HTTP API; nil: it has no TLS.
     ///   - renewGossip: has new connections to other nodes use the files of `security` as they are now; throws when it cannot. May block.
     init(
-        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays, logger: Logger,
+        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays,
+        logger: Logger,
         renewGossip: @escaping @Sendable () throws -> Void = {}
     ) {
         self.identity = identity

@@ -9,7 +9,9 @@ import PatinaWeb
 /// Everything through which users reach a node, opened one after the other and closed together.
 struct AgentListeners: Sendable {
     /// In the order in which they are opened. The admin socket is none of them: it is there before, and stays longer.
-    private static let kinds: [any FrontEndListener.Type] = [HTTPListener.self, ConsulListener.self, DNSListener.self, PrometheusListener.self]
+    private static let kinds: [any FrontEndListener.Type] = [
+        HTTPListener.self, ConsulListener.self, DNSListener.self, PrometheusListener.self,
+    ]
 
     /// How long each step of closing may take.
     enum Patience {
@@ -69,7 +71,8 @@ struct AgentListeners: Sendable {
         let templates = Monitor<AgentTemplates?>(nil)
         let context = ListenerContext(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
-            statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens, registry: registry,
+            statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
+            registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds()), certificates: certificates, failedListeners: failed)
         node.addHealthCheck {
             certificates.symptoms + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }

@@ -98,7 +98,9 @@ struct ConsulHandler: WebHandler {
         let path = QueryPairs.decoded(request.head.path[...])
         // Once more: a named token may have been revoked while the body came.
         let caller: ServiceCaller?
-        do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch { return exchange.respond(Self.text(error)) }
+        do throws(Refusal) { caller = authenticator.hasNamedTokens ? try admit(request.head) : nil } catch {
+            return exchange.respond(Self.text(error))
+        }
         if let action = ConsulAction(path) { return perform(action, request, exchange, for: caller) }
         let exchange = caller.map { exchange.relayed(revokedBy: $0.watch) } ?? exchange
         guard case .route(let route) = ConsulRoute.match(path) else { preconditionFailure("a path without a route was refused before") }

@@ -4,7 +4,9 @@ import PatinaProtocol
 import PatinaStore
 
 extension NodeRuntime: SQLProvider {
-    package func sql(for principal: Principal) -> any SQLAccess { RuntimeSQLAccess(node: self, bearer: principal.rights.map { Bearer($0) }) }
+    package func sql(for principal: Principal) -> any SQLAccess {
+        RuntimeSQLAccess(node: self, bearer: principal.rights.map { Bearer($0) })
+    }
 }
 
 /// A running node's `SQLAccess`. It only attaches the principal to each request; rights are checked where statements are compiled.

@@ -47,7 +47,9 @@ public struct CatalogueFeed: Sendable {
 
     private func follow() async {
         var streams: [CatalogueTable: @Sendable () -> Void] = [:]
-        func listen(_ table: CatalogueTable) { streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableBell(table, inbox)) }
+        func listen(_ table: CatalogueTable) {
+            streams[table] = backend.sql(for: .anonymous).subscribe(toTable: table.rawValue, into: TableBell(table, inbox))
+        }
         for table in CatalogueTable.allCases { listen(table) }
         var answered: Set<CatalogueTable> = []
         var looks: [CatalogueTable: Int] = [:]

@@ -75,7 +75,8 @@ public enum ServiceTables {
     /// - Returns: the names of the new ones.
     package static func provide(_ backend: any NodeAccess) async throws(StoreError) -> [String] {
         var present: Set<String> = []
-        let batches = try await backend.sql(for: .anonymous).query(Statement("SELECT lower(name) FROM sqlite_schema"), timeout: .seconds(30))
+        let batches = try await backend.sql(for: .anonymous).query(
+            Statement("SELECT lower(name) FROM sqlite_schema"), timeout: .seconds(30))
         while let batch = try await batches.next() { for row in batch { present.insert(row[0].name) } }
         let missing = zip(definitions, files).filter { !present.contains($0.0.name) }.map(\.1)
         return missing.isEmpty ? [] : try await backend.reloadSchema(missing, allowDestructive: false).createdTables

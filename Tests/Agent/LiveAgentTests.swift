@@ -118,7 +118,7 @@ struct LiveAgentTests {
                     "INSERT INTO notes (id) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n WHERE i < 0"),
             ]
             let answer = OneShot<StoreError?>()
-            _ = node.transact(statements, key: nil, timeout: nil) { result in
+            _ = node.sql(for: .anonymous).transact(statements, key: nil, timeout: nil) { result in
                 if case .failure(let error) = result { answer.complete(error) } else { answer.complete(nil) }
             }
             await node.shutdown()

@@ -9,7 +9,7 @@ extension ConsulHandler {
     func perform(_ action: ConsulAction, _ request: Request, _ exchange: Exchange, for caller: ServiceCaller?) {
         Task {
             do {
-                if token != nil {
+                if !authenticator.isOpen {
                     try await ServiceCaller.writing(for: caller) { try await perform(action, request) }
                 } else {
                     try await perform(action, request)

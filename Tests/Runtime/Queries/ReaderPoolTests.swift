@@ -1,4 +1,5 @@
 import Glibc
+import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -47,7 +48,7 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
         let sinks = (0..<40).map { _ in LazySink() }
-        let cancels = sinks.map { runtime.query(.endlessRows, timeout: nil, into: $0) }
+        let cancels = sinks.map { runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: $0) }
         for sink in sinks { _ = await sink.began.wait() }
         #expect(try await runtime.count() == 0)
         for cancel in cancels { cancel() }
@@ -60,7 +61,7 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
         let sinks = (0..<12).map { _ in LazySink() }
-        let cancels = sinks.map { runtime.query(.endlessWork, timeout: nil, into: $0) }
+        let cancels = sinks.map { runtime.sql(for: .anonymous).query(.endlessWork, timeout: nil, into: $0) }
         #expect(try await runtime.count() == 0)
         for cancel in cancels { cancel() }
         for sink in sinks { #expect(await sink.ended.wait() == .some(.interrupted)) }
@@ -72,7 +73,7 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory)
         let sink = LazySink()
-        let cancel = runtime.query(.endlessRows, timeout: nil, into: sink)
+        let cancel = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: sink)
         _ = await sink.began.wait()
         for count in 1...20 {
             #expect(try await runtime.count() == 0)
@@ -90,10 +91,10 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory) { $0.readers.connections = 2 }
         let first = LazySink()
-        let cancel = runtime.query(.endlessRows, timeout: nil, into: first)
+        let cancel = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: first)
         _ = await first.began.wait()
         let late = LazySink()
-        _ = runtime.query(.endlessRows, timeout: .milliseconds(50), into: late)
+        _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: .milliseconds(50), into: late)
         let error = try #require(await late.ended.wait() ?? nil)
         guard case .busy = error else {
             Issue.record("a query that waited too long ended with \(error)")
@@ -109,7 +110,7 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory) { $0.readers.patience = .milliseconds(50) }
         let sink = LazySink()
-        _ = runtime.query(.endlessRows, timeout: nil, into: sink)
+        _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: sink)
         let error = try #require(await sink.ended.wait() ?? nil)
         #expect("\(error)".contains("nobody took a row"))
         #expect(try await runtime.count() == 0)
@@ -121,14 +122,14 @@ private final class LazySink: RowSink {
         let directory = try TemporaryDirectory()
         let runtime = try await start(directory) { $0.readers.connections = 2 }
         let (resting, waiting) = (LazySink(), LazySink())
-        _ = runtime.query(.endlessRows, timeout: nil, into: resting)
+        _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: resting)
         _ = await resting.began.wait()
-        _ = runtime.query(.endlessWork, timeout: nil, into: waiting)
+        _ = runtime.sql(for: .anonymous).query(.endlessWork, timeout: nil, into: waiting)
         await runtime.shutdown()
         #expect(await resting.ended.wait() == .some(.interrupted))
         #expect(await waiting.ended.wait() == .some(.closed))
         let late = LazySink()
-        _ = runtime.query(.endlessRows, timeout: nil, into: late)
+        _ = runtime.sql(for: .anonymous).query(.endlessRows, timeout: nil, into: late)
         #expect(await late.ended.wait() == .some(.closed))
     }
 

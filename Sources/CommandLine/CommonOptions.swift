@@ -1,6 +1,6 @@
-/// Options that every program has. They come last in the help.
+/// The options that every command accepts: help, version and shell completion. They come last in the help.
 struct CommonOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Print a script that completes command lines in this shell.", valueName: "bash|zsh|fish"))
+    @Option(help: ArgumentHelp("Print a completion script for this shell.", valueName: "bash|zsh|fish"))
     var generateCompletionScript: Shell?
 
     @Flag(help: "Show the version.")

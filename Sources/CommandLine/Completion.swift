@@ -1,11 +1,11 @@
-/// What could stand at the cursor. The shells' scripts ask the program itself, each time, so that completions always fit it.
+/// Computes shell completions. The completion scripts call the executable each time, so they never go out of date.
 enum Completion {
-    /// The first argument of such a question; the words up to the cursor follow, the program's name left out.
+    /// The first argument of a completion request. The words up to the cursor follow it, without the program's name.
     static let request = "---complete"
-    /// A line of the answer that stands for the names of files.
+    /// A response line that tells the shell to complete file names.
     static let files = ":files"
 
-    /// One candidate a line: the word and, behind a tab, what it means.
+    /// Returns one candidate per line: the word, a tab and its description.
     static func answer(to words: ArraySlice<String>, root: any ParsableCommand.Type, manner: Manner) -> String {
         var level = Level(root: root, manner: manner)
         var awaiting: Level.Entry?

@@ -2,7 +2,7 @@
 /// `@OptionGroup`; each property's name is also the long name on the command line (`dbPath`: `--db-path`).
 public protocol ParsableArguments: SendableMetatype {
     init()
-    /// Refuses, with a `ValidationError`, values that make no sense together. Called once all are there.
+    /// Throws a `ValidationError` for an invalid combination of values. The parser calls it after it has set all of them.
     func validate() throws
 }
 
@@ -13,7 +13,7 @@ extension ParsableArguments {
 /// A command, or a group of commands.
 public protocol ParsableCommand: ParsableArguments {
     static var configuration: CommandConfiguration { get }
-    /// Does the work, once the command line was understood. Never called for a group.
+    /// Runs the command after parsing. It is never called for a group.
     func run() async throws
 }
 
@@ -21,7 +21,7 @@ extension ParsableCommand {
     public func run() async throws { preconditionFailure("\(Self.self) can be called, so it must have a run() of its own") }
 }
 
-/// How a command is called and explained.
+/// The name, help text and subcommands of a command.
 public struct CommandConfiguration: Sendable {
     let commandName: String
     let abstract: String
@@ -47,22 +47,22 @@ public struct CommandConfiguration: Sendable {
     }
 }
 
-/// What the help says about an option, a flag or an argument.
+/// The help text of an option, a flag or an argument.
 public struct ArgumentHelp: ExpressibleByStringLiteral, Sendable {
     public enum Visibility: Sendable {
         case `default`
-        /// It works, but neither help nor completions name it.
+        /// The parameter works, but help and completions omit it.
         case hidden
     }
 
-    /// For what only Patina itself uses.
+    /// For options that only Patina itself passes.
     public static let hidden = ArgumentHelp("", visibility: .hidden)
 
     let abstract: String
     let valueName: String?
     let visibility: Visibility
 
-    /// - Parameter valueName: what stands for the value: `path` for `--config <path>`. Without it, the option's own name.
+    /// - Parameter valueName: the placeholder for the value, such as `path` in `--config <path>`. The default is the option's name.
     public init(_ abstract: String, valueName: String? = nil, visibility: Visibility = .default) {
         self.abstract = abstract
         self.valueName = valueName
@@ -94,9 +94,9 @@ public struct NameSpecification: ExpressibleByArrayLiteral, Sendable {
 
     public init(arrayLiteral elements: NameSpecification...) { self.init(names: elements.flatMap(\.names)) }
 
-    /// As they are typed, dashes included.
+    /// The names with their dashes.
     ///
-    /// - Parameter word: the property's name, in small letters with dashes.
+    /// - Parameter word: the property's name in kebab case.
     func resolved(for word: String) -> [String] {
         names.map {
             switch $0 {
@@ -108,7 +108,7 @@ public struct NameSpecification: ExpressibleByArrayLiteral, Sendable {
     }
 }
 
-/// What was asked for makes no sense; the message is a sentence that says why.
+/// An invalid argument value. The message is a sentence that gives the reason.
 public struct ValidationError: Error, CustomStringConvertible {
     public let description: String
 

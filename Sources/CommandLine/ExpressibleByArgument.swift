@@ -1,7 +1,7 @@
-/// A type that values of options and arguments can have.
+/// A type that can be parsed from a command-line argument.
 public protocol ExpressibleByArgument {
     init?(argument: String)
-    /// What the text must be, to complete the sentence "must be …"; nil when any text will do.
+    /// Describes valid input, completing the sentence "must be …". It is nil if any text is valid.
     static var expectation: String? { get }
 }
 

@@ -1,8 +1,8 @@
 import Glibc
 
-/// The help of one level.
+/// Renders the `--help` text of one command, wrapped to the width of the terminal.
 struct HelpText {
-    /// Where explanations begin.
+    /// The column at which descriptions start.
     private static let indentation = 26
 
     let level: Level
@@ -37,7 +37,7 @@ struct HelpText {
         return (["\(title):"] + rows).joined(separator: "\n")
     }
 
-    /// A name and, from a fixed column on, what it means; below the name when that is too long.
+    /// Formats a name and its description. The description starts on the next line if the name is too long.
     private func row(_ name: String, _ explanation: String) -> String {
         let lines = broken(
             named(explanation).split(separator: " "), after: String(repeating: " ", count: Self.indentation), indentation: Self.indentation)
@@ -45,7 +45,7 @@ struct HelpText {
         return "  \(name)" + lines.dropFirst(name.count + 2)
     }
 
-    /// Paragraphs with line ends where they would be wider than the terminal.
+    /// Wraps paragraphs to the width of the terminal.
     private func broken(_ text: String) -> String {
         named(text).split(separator: "\n", omittingEmptySubsequences: false).map {
             broken($0.split(separator: " "), after: "", indentation: 0)
@@ -53,10 +53,10 @@ struct HelpText {
         .joined(separator: "\n")
     }
 
-    /// Commands that the text names are to be typed as this one was.
+    /// Replaces the program's name in examples with the name by which it was called.
     private func named(_ text: String) -> String { text.replacing("\(level.declaredName) ", with: "\(level.path[0]) ") }
 
-    /// Words in a row, and on to the next line where it would be too wide.
+    /// Joins words into lines that fit the terminal.
     private func broken(_ words: [some StringProtocol], after beginning: String, indentation: Int) -> String {
         var text = ""
         var line = beginning
@@ -75,7 +75,7 @@ struct HelpText {
 }
 
 extension Level {
-    /// The command and all that may follow it, in pieces that belong together.
+    /// The usage line, in pieces that must not be split across lines.
     var usage: [String] {
         let parameters = entries.filter { $0.isVisible && $0.isInUsage }.map { entry in
             let spelling = entry.spelling + (entry.parameter.isRepeated ? " ..." : "")
@@ -86,7 +86,7 @@ extension Level {
 }
 
 extension Level.Entry {
-    /// What the help says about it, the default included.
+    /// The description in the help, including the default.
     var explanation: String {
         let defaultText = parameter.defaultText
         return parameter.help.abstract + (defaultText.isEmpty ? "" : " (default: \(defaultText))")
@@ -98,7 +98,7 @@ public enum Terminal {
     private static let usual = 80
     private static let narrowest = 40
 
-    /// Its width: COLUMNS in the environment, else what the terminal says, else 80.
+    /// The width in columns: from `COLUMNS`, or from the terminal, or else 80.
     public static var columns: Int {
         if let text = getenv("COLUMNS"), let columns = Int(String(cString: text)) { return max(columns, narrowest) }
         var size = winsize()

@@ -1,12 +1,12 @@
-/// One word of the path to a command, with all that may be typed there: the root is the first level, the command that runs the last.
+/// One command on the path from the root to the command that runs, with all the options and arguments that are valid there.
 struct Level {
     /// A declared parameter with the names that its property gives it.
     struct Entry {
         let parameter: DeclaredParameter
-        /// With dashes, the most telling one last; none for an argument.
+        /// The names with their dashes, the long one last. An argument has none.
         var names: [String]
         let valueName: String
-        /// The heading in the help; empty for the common one.
+        /// The heading in the help, or empty for the default section.
         let section: String
         let isInUsage: Bool
 
@@ -26,24 +26,24 @@ struct Level {
     }
 
     let command: any ParsableCommand
-    /// The words that lead here, the program's name first.
+    /// The command path, starting with the program's name.
     let path: [String]
-    /// What the command declares.
+    /// The parameters that the command declares.
     let entries: [Entry]
-    /// What every command understands.
+    /// The options that every command accepts.
     let common: [Entry]
     let options: CommonOptions
     let manner: Manner
-    /// What the declarations call the program.
+    /// The program's name in the root command's configuration.
     let declaredName: String
-    /// What may be typed here although it is declared further up: a group lets it through to its commands.
+    /// The options inherited from parent commands.
     private let passed: [Entry]
     private let groups: [DeclaredGroup]
 
     var configuration: CommandConfiguration { type(of: command).configuration }
     var subcommands: [any ParsableCommand.Type] { configuration.subcommands }
 
-    /// What help and completions name.
+    /// The parameters that help and completions list.
     var offered: [Entry] {
         let inherited = manner.followsClap ? passed.filter { entry in !entries.contains { $0.names == entry.names } } : []
         return (entries + inherited + common).filter(\.isVisible)
@@ -65,7 +65,7 @@ struct Level {
     /// The level of one of the subcommands; nil when there is none with this name.
     func descended(to word: String) -> Level? {
         guard let next = subcommands.first(where: { $0.configuration.commandName == word }) else { return nil }
-        // Completions are the program's, not a command's.
+        // Only the root command generates completion scripts.
         let common = common.filter { $0.parameter.kind == .flag && !(manner.followsClap && $0.names.contains("--version")) }
         return Level(
             next, path: path + [word], common: common, options: options, manner: manner, declaredName: declaredName,
@@ -97,21 +97,21 @@ struct Level {
         entries.first { $0.names.contains(name) } ?? common.first { $0.names.contains(name) } ?? passed.first { $0.names.contains(name) }
     }
 
-    /// The argument that the next word without a name belongs to; nil when there are enough.
+    /// The argument that receives the next positional word, or nil if all arguments are filled.
     func argument(after count: Int) -> Entry? {
         let arguments = entries.filter { $0.parameter.kind == .argument }
         if count < arguments.count { return arguments[count] }
         return arguments.last.flatMap { $0.parameter.isRepeated ? $0 : nil }
     }
 
-    /// Lets the groups of options, then the command, look at their values together.
+    /// Validates the option groups and then the command.
     func validate() throws {
         for group in groups { try group.arguments.validate() }
         try command.validate()
     }
 }
 
-/// Reads what a command declares off its properties.
+/// Collects the parameters of a command by reflecting on its properties.
 private struct Declarations {
     private(set) var entries: [Level.Entry] = []
     private(set) var groups: [DeclaredGroup]

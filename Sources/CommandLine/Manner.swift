@@ -1,16 +1,16 @@
-/// How a program presents itself and reads its command line: as it is declared, or as another one does whose place it takes.
+/// The parsing rules and program name to use: Patina's own, or those of a Rust program that Patina replaces.
 public struct Manner: Sendable {
-    /// What help and errors call the program; nil: the name of the root.
+    /// The program's name in help and errors. If nil, it is the root command's name.
     let name: String?
-    /// What `--version` prints; nil: that of the root.
+    /// The output of `--version`. If nil, it is the root command's version.
     let version: String?
-    /// The rules of clap, the parser of Rust programs: the options of the root go with every command, `--version` with the root alone and
-    /// as `-V` too, an option is given once, and a negative number is no value unless it stands behind `=`.
+    /// Whether to apply the rules of clap, Rust's argument parser: root options are valid for every command, `--version` and `-V` only for
+    /// the root, options cannot be repeated, and a negative number is a value only after `=`.
     let followsClap: Bool
 
-    /// As it is declared.
+    /// The rules and the name that the commands declare.
     public static let own = Manner(name: nil, version: nil, followsClap: false)
 
-    /// As a program of this name does that was built with clap.
+    /// The behaviour of a clap program with this name and version.
     public static func clap(name: String, version: String) -> Manner { Manner(name: name, version: version, followsClap: true) }
 }

@@ -1,5 +1,5 @@
-/// What options, flags and arguments have in common. They are classes, so that the parser can fill in what it finds in the
-/// properties of a command; once that is done, nothing changes any more.
+/// The base class of options, flags and arguments. They are classes so that the parser can store values in a command's properties through
+/// reflection. They do not change after parsing.
 public class DeclaredParameter {
     enum Kind {
         case flag
@@ -14,13 +14,13 @@ public class DeclaredParameter {
     let defaultText: String
     /// True when the command cannot do without it.
     let isRequired: Bool
-    /// True when it may be given several times, and all count; otherwise the last one does.
+    /// Whether repeated values accumulate. Otherwise the last value wins.
     let isRepeated: Bool
-    /// True when the value may be the name of a file, for all that the type says.
+    /// Whether the value is free text, which the shell may complete as a file name.
     let isText: Bool
     /// True when the command line has it.
     package fileprivate(set) var isGiven = false
-    /// Of an option whose value may be left out: what it is then.
+    /// The value to use if the option is given without one.
     fileprivate(set) var valueAlone: String?
 
     fileprivate init(
@@ -36,14 +36,14 @@ public class DeclaredParameter {
         self.isText = isText
     }
 
-    /// Takes what was typed; for a flag, nothing.
+    /// Stores a value from the command line. The text is empty for a flag.
     func take(_ text: String) throws { isGiven = true }
 }
 
 /// A parameter with a value.
 public class DeclaredValue<Value>: DeclaredParameter {
     private var value: Value?
-    /// Makes a value of the text and, when it is repeated, of those before.
+    /// Parses the text, and appends it to the earlier values of a repeated parameter.
     private let read: (_ text: String, _ before: Value?) throws -> Value
 
     fileprivate init(
@@ -88,14 +88,14 @@ public final class Option<Value>: DeclaredValue<Value> {
         super.init(.option, name, help, initial: .some(nil), isText: Given.isText) { text, _ in try Given.parsed(text) }
     }
 
-    /// An option that may be left out, or stand without a value, which is `alone` then. The next word is its value unless the
-    /// arguments need it: so a flag can come to take a value, and what people have written goes on to mean the same.
+    /// An option whose value is optional and defaults to `alone`. The next word is its value unless a required argument needs that word, so
+    /// a released flag can gain a value without breaking existing command lines.
     package init(name: NameSpecification = .long, help: ArgumentHelp, alone: String) where Value == String? {
         super.init(.option, name, help, initial: .some(nil), isText: true) { text, _ in text }
         valueAlone = alone
     }
 
-    /// An option that may be left out, and whose text a function understands, or refuses with a `ValidationError`.
+    /// An optional option with a custom parser, which throws a `ValidationError` for invalid text.
     public init<Given>(name: NameSpecification = .long, help: ArgumentHelp, transform: @escaping (String) throws -> Given)
     where Value == Given? {
         super.init(.option, name, help, initial: .some(nil)) { text, _ in try transform(text) }
@@ -110,7 +110,7 @@ public final class Option<Value>: DeclaredValue<Value> {
     }
 }
 
-/// What stands without a name; the order of the properties is that of the command line.
+/// A positional argument. The order of the properties is the order on the command line.
 @propertyWrapper
 public final class Argument<Value>: DeclaredValue<Value> {
     public var wrappedValue: Value { current }
@@ -158,8 +158,8 @@ public final class OptionGroup<Group: ParsableArguments>: DeclaredGroup {
     public private(set) var wrappedValue = Group()
 
     /// - Parameters:
-    ///   - title: the heading in the help; without one they are among the other options.
-    ///   - isInUsage: false leaves them out of the line of usage, which errors print too. The help explains them all the same.
+    ///   - title: the heading in the help. Without one, the options are listed in the default section.
+    ///   - isInUsage: if false, the options are omitted from the usage line, but still described in the help.
     public override init(title: String = "", isInUsage: Bool = true) { super.init(title: title, isInUsage: isInUsage) }
 
     override var arguments: any ParsableArguments { wrappedValue }
@@ -183,6 +183,6 @@ public class DeclaredGroup {
 
     var arguments: any ParsableArguments { preconditionFailure("only OptionGroup is one") }
 
-    /// Takes the values of another group of the same type; false when it is of another.
+    /// Shares the values of another group of the same type. Returns false if the type differs.
     func share(_ other: DeclaredGroup) -> Bool { false }
 }

@@ -1,6 +1,6 @@
 import PatinaTOML
 
-/// What a command line asks for.
+/// The result of parsing a command line.
 public enum ParsedCommand {
     /// To run a command, whose properties have their values.
     case run(any ParsableCommand)
@@ -8,18 +8,18 @@ public enum ParsedCommand {
     case show(String)
 }
 
-/// A command line that makes no sense.
+/// An invalid command line.
 public struct UsageError: Error, CustomStringConvertible {
-    /// What is wrong with which word, and how the command is used: some lines for standard error, the last without its end.
+    /// The error and the usage line, for standard error, without a final newline.
     public let description: String
 }
 
 extension ParsableCommand {
-    /// Understands a command line of the program whose root is this command.
+    /// Parses a command line with this command as the root.
     ///
     /// - Parameters:
-    ///   - arguments: the words behind the program's name.
-    ///   - columns: how wide help may be.
+    ///   - arguments: the words after the program's name.
+    ///   - columns: the width of the help text.
     public static func parse(
         _ arguments: [String], columns: Int = Terminal.columns, manner: Manner = .own
     ) throws(UsageError) -> ParsedCommand {
@@ -30,7 +30,7 @@ extension ParsableCommand {
 }
 
 private struct Parser {
-    /// What is wrong, and what the help says about the parameter concerned.
+    /// A parsing error, with the help of the parameter that it concerns.
     private struct Mistake: Error {
         let message: String
         let help: String?
@@ -49,9 +49,9 @@ private struct Parser {
     private var argumentCount = 0
     /// Options and flags that this level got.
     private var given: Set<[String]> = []
-    /// True behind `--`: what comes now is no option, whatever it looks like.
+    /// True after `--`, when no word is treated as an option.
     private var isLiteral = false
-    /// True behind the word `help`, which explains the command that follows.
+    /// True after the word `help`, which shows the help of the command that follows.
     private var isExplaining = false
 
     init(root: any ParsableCommand.Type, arguments: [String], columns: Int, manner: Manner) {
@@ -78,17 +78,17 @@ private struct Parser {
             if isExplaining { return .show(help) }
             if level.subcommands.isEmpty { return .run(try finished()) }
         } catch {
-            // Who asks for help may well have the rest wrong.
+            // Show the help if it was requested, even if other arguments are invalid.
             if !isLiteral, rest.prefix(while: { $0 != "--" }).contains(where: { $0 == "-h" || $0 == "--help" }) { return .show(help) }
             throw UsageError(description: explained(error))
         }
-        // A group alone is half a command: its help lists the other halves.
+        // A group cannot run, so its help, which lists the subcommands, is the error.
         throw UsageError(description: help)
     }
 
     private var help: String { HelpText(level: level, columns: columns).text }
 
-    /// What one of the common options asks for.
+    /// The output that one of the common options requests.
     private var answer: String? {
         if level.options.help { return help }
         if level.options.version { return level.manner.version ?? root.configuration.version }
@@ -146,7 +146,7 @@ private struct Parser {
         }
     }
 
-    /// The value of an option that stands in the next word.
+    /// Takes the option's value from the next word.
     private mutating func next(for entry: Level.Entry) throws(Mistake) -> String {
         if let alone = entry.parameter.valueAlone, !hasSpareWord { return alone }
         guard let word = rest.first, !isOption(word) else {
@@ -160,7 +160,7 @@ private struct Parser {
         return word
     }
 
-    /// True when the next word is no option, and the arguments that must be there can do without it.
+    /// Whether the next word is neither an option nor needed by a required argument.
     private var hasSpareWord: Bool {
         guard let first = rest.first, !isOption(first) else { return false }
         let before = rest.prefix { $0 != "--" }
@@ -190,7 +190,7 @@ private struct Parser {
 
     // MARK: The end
 
-    /// The command, once all that it needs is there.
+    /// Checks that all required parameters are present, and returns the validated command.
     private func finished() throws(Mistake) -> any ParsableCommand {
         if let missing = level.entries.first(where: { $0.parameter.isRequired && !$0.parameter.isGiven }) {
             throw Mistake("missing argument '\(missing.spelling)'", about: missing)

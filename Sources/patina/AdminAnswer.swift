@@ -5,12 +5,12 @@ import PatinaJSON
 import PatinaLogging
 import PatinaProtocol
 
-/// What an agent has answered on its admin socket, and how that is printed in either dialect.
+/// An agent's response on its admin socket. It prints itself in Patina's format or in Corrosion's.
 struct AdminAnswer {
     private let frames: [AdminResponse]
     private let dialect: Dialect
 
-    /// Asks the agent that the options mean. Throws when it does not answer; that it refuses is an answer.
+    /// Sends the command to the agent that the options select. Throws if the agent does not respond; a refusal counts as a response.
     init(to command: AdminCommand, _ global: GlobalOptions, dialect: Dialect = .current) async throws {
         var client = AdminClient(path: try global.adminSocket())
         client.dialect = dialect
@@ -20,23 +20,23 @@ struct AdminAnswer {
 
     var documents: [JSONValue] { frames.compactMap { if case .json(let document) = $0 { document } else { nil } } }
 
-    /// Why the agent has refused the command, or could not carry it out.
+    /// The reason why the agent refused the command or failed to run it.
     var refusal: String? { if case .failure(let message)? = frames.last { message } else { nil } }
 
-    /// Prints what the agent says of an order, and fails where it did.
+    /// Prints the agent's log messages for a command that returns no data, and throws if the command failed.
     func tell() throws {
         if dialect == .corrosion { return try printAsCorrosion() }
         for case .log(_, let message) in frames { Output.line(message) }
         if let refusal { throw Failure(refusal) }
     }
 
-    /// Prints the data of an answer, and fails where the agent did. Their plain text is indented JSON, one document after the other.
+    /// Prints the data of the response, and throws if the command failed. The plain format is a sequence of indented JSON documents.
     ///
     /// - Parameters:
-    ///   - headline: the log line that Corrosion prints first. Scripts cut it off unseen, so it is there also when the agent, being of an
-    ///     earlier build, sends none.
-    ///   - empty: what people are told in place of a table without rows.
-    ///   - listing: makes rows of the documents.
+    ///   - headline: the log line that Corrosion prints first. Scripts drop the first line, so it is printed even if an older agent sends
+    /// none.
+    ///   - empty: the text to show instead of an empty table.
+    ///   - listing: converts the documents to rows.
     func print(
         _ format: FormatOptions, headline: String? = nil, empty: String? = nil,
         listing: ([JSONValue]) -> Listing = { Listing(fields: $0.first ?? .null) }
@@ -68,7 +68,7 @@ struct AdminAnswer {
         }
     }
 
-    /// With the time, as Rust's crate `time` shows one in UTC.
+    /// Logs with a UTC timestamp in the format of Rust's `time` crate.
     private static func log(_ level: Logger.Level, _ message: String) {
         var (now, parts) = (timespec(), tm())
         clock_gettime(CLOCK_REALTIME, &now)
@@ -93,11 +93,12 @@ extension JSONValue {
 }
 
 extension GlobalOptions {
-    /// The admin socket that is meant: the option's, or that of `AgentConfiguration.adminSocket`.
+    /// The path of the admin socket: from `--admin-path`, or else from the configuration.
     func adminSocket() throws -> String {
         if let adminPath { return adminPath }
         do { return try AgentConfiguration.adminSocket(file: configurationPath) } catch {
-            throw Failure("\(error); or name the agent's socket with --admin-path")
+            throw Failure("\(error). This command uses the agent's admin socket, not its HTTP API: pass the agent's configuration with "
+                + "--config, or the socket with --admin-path")
         }
     }
 }

@@ -7,39 +7,40 @@ import PatinaLogging
 struct AgentCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "agent",
-        abstract: "Runs an agent until SIGTERM or SIGINT.",
+        abstract: "Run an agent until it receives SIGTERM or SIGINT.",
         discussion: """
-            It logs to standard error, or called as corrosion to standard output; PATINA_LOG or RUST_LOG sets the level (trace, debug, \
-            info, warning, error). A signal makes it leave the cluster, finish its commits and exit with 0 within 5 seconds; it exits with \
-            1 when it cannot start or its storage fails.
+            The agent logs to standard error (to standard output when called as corrosion). PATINA_LOG or RUST_LOG sets the log level: \
+            trace, debug, info, warning or error. On a signal, the agent leaves the cluster, finishes its commits and exits with 0 within \
+            5 seconds. It exits with 1 if it cannot start or its storage fails.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Flag(help: "Also stop when standard input ends: for programs that start agents and must not leave them behind.")
+    @Flag(help: "Also stop when standard input is closed, so that the agent does not outlive its parent process.")
     var untilInputEnds = false
 
     @Option(
-        help: ArgumentHelp("Record everything that the node handles and wants, user data included, for sim replay.", valueName: "folder"))
+        help: ArgumentHelp("Record the node's events and effects, including user data, for sim replay.", valueName: "folder"))
     var record: String?
 
     @Option(
-        help: ArgumentHelp("The recording ends at this size, like 500MiB or 16GiB. (default: 4GiB)", valueName: "size"),
+        help: ArgumentHelp("Stop recording at this size, such as 500MiB or 16GiB. (default: 4GiB)", valueName: "size"),
         transform: { try recordLimit($0) })
     var recordLimit: Int?
 
-    @Flag(help: "Record digests of what the node wants, in place of all of it: fewer bytes, and differences are found, not shown.")
+    @Flag(help: "Record digests instead of full effects. The log is smaller; a replay detects differences but cannot show them.")
     var recordDigests = false
 
     @Option(
         help: ArgumentHelp(
-            "For experiments: eight bytes, little-endian, by which this agent's wall clock is off in nanoseconds; read at each look at it.",
+            "For experiments: a file with the offset of the wall clock in nanoseconds (8 bytes, little-endian), read whenever "
+                + "the clock is read.",
             valueName: "path", visibility: .hidden))
     var clockOffsetFile: String?
 
     @Option(
         help: ArgumentHelp(
-            "For experiments: settings of the protocol in place of the default ones, as live run writes them.", valueName: "path",
+            "For experiments: a file with protocol settings, as live run writes it.", valueName: "path",
             visibility: .hidden))
     var protocolSettingsFile: String?
 
@@ -65,7 +66,7 @@ struct AgentCommand: ParsableCommand {
             throw Failure(startAgain(after: error))
         } catch let error as AgentError where Dialect.current == .corrosion {
             switch error {
-            // There these are panics, with the exit code of one.
+            // Corrosion panics in these cases, so it exits with 101.
             case .cannotListen, .database, .configuration: throw Failure("could not start agent: \(error)", code: 101)
             case .schema, .storageFailed, .shutdownTimedOut: throw Failure("\(error)")
             }
@@ -74,7 +75,7 @@ struct AgentCommand: ParsableCommand {
         }
     }
 
-    /// A filter that is not understood keeps Patina from starting, and not Corrosion.
+    /// An invalid log filter stops Patina from starting. Corrosion only warns about it.
     private func startLog(_ configuration: AgentConfiguration) throws -> AgentLog {
         let (format, colors) = (configuration.log.format, configuration.log.colors)
         guard Dialect.current == .corrosion else { return AgentLog(filter: try AgentLog.filter(), format: format, colors: colors) }
@@ -86,35 +87,35 @@ struct AgentCommand: ParsableCommand {
         return log
     }
 
-    /// Puts a new agent in the place of this process, which has closed everything. Returns only when that fails, and says why.
+    /// Replaces this process with a new agent after everything is closed. Returns only if that fails, with the error message.
     private func startAgain(after error: AgentError) -> String {
-        // Inherited by the new program, so that there is no moment in which they end anything.
+        // The new program inherits these dispositions, so the signals cannot terminate it while it starts.
         for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) }
         var arguments = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", &arguments)
-        return "\(error); start the agent again, and it takes a new one (\(SystemError("execv")))"
+        return "\(error); restart the agent to give it a new actor ID (\(SystemError("execv")))"
     }
 
     func validate() throws {
         if case .secure = global.apiAddr {
             throw ValidationError(
-                "--api-addr is where the agent listens: ip:port or unix:/path. [api.tls] in the configuration makes it HTTPS.")
+                "--api-addr must be the address to listen on: ip:port or unix:/path. To serve HTTPS, set [api.tls] in the configuration.")
         }
         guard record == nil, recordLimit != nil || recordDigests else { return }
-        throw ValidationError("--record-limit and --record-digests say how to record; --record says where, and is missing.")
+        throw ValidationError("--record-limit and --record-digests require --record.")
     }
 
-    /// Bytes of a size with its unit, at least 1 MiB.
+    /// Parses a size with a unit, such as `500MiB`, into bytes. The minimum is 1 MiB.
     private static func recordLimit(_ text: String) throws -> Int {
         let units = [("KiB", 1_024), ("MiB", 1_024 * 1_024), ("GiB", 1_024 * 1_024 * 1_024), ("TiB", 1_024 * 1_024 * 1_024 * 1_024)]
         for (unit, bytes) in units where text.hasSuffix(unit) {
             guard let count = Int(text.dropLast(unit.count)), (1...1_000_000).contains(count), count * bytes >= 1_024 * 1_024 else { break }
             return count * bytes
         }
-        throw ValidationError("'\(text)' is no size of at least 1MiB, such as 500MiB or 16GiB.")
+        throw ValidationError("'\(text)' is not a size of at least 1MiB, such as 500MiB or 16GiB.")
     }
 
-    /// Sends this process SIGTERM when nobody holds the other end of standard input any more.
+    /// Sends SIGTERM to this process when standard input is closed.
     private func stopWhenInputEnds() {
         startThread(named: "patina-input") {
             var byte: UInt8 = 0

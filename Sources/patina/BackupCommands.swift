@@ -9,20 +9,21 @@ import PatinaStore
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Writes a consistent copy of the database, also while an agent uses it.",
+        abstract: "Back up the database, even while the agent is running.",
         discussion: """
-            The copy is one file without a log beside it, and without an identity: whoever opens it takes an actor id of its own, unless \
-            'patina restore' gives it one. It holds everything that was committed when the command began. It is written as PATH.partial \
-            and gets its name when it is whole and synced; an existing file is never replaced.
+            The backup is a single file with everything that was committed when the command started. It has no actor ID: an agent that \
+            opens it generates a new one, unless 'patina restore' assigns one. The command writes PATH.partial and renames it when it is \
+            complete and synced. It never overwrites a file.
 
-            With '-' the copy goes to standard output, behind a header with its length and checksum, as 'patina restore -' reads it: a \
-            stream that was cut short or damaged is refused there. It is made whole first, in a file without a name beside the database.
+            With '-' as the path, the backup goes to standard output with its length and checksum, so that 'patina restore -' can reject \
+            a truncated or corrupted stream. The command first creates the complete backup in an unnamed temporary file next to the \
+            database.
 
-            The services that are registered at this host are not part of the backup: they belong to the host, in DATABASE-services.
+            The backup does not include the services that are registered on this host. They are in the file DATABASE-services.
 
-            Reads the database file itself, so it must run on the agent's host; the agent need not run, and is not slowed while it does. \
-            With --from-agent the running agent makes the copy and sends it over its admin socket. Progress goes to standard error when \
-            that is a terminal.
+            The command reads the database file, so it must run on the agent's host. The agent does not have to be running, and is not \
+            blocked if it is. With --from-agent, the running agent creates the backup and sends it over its admin socket. Progress is \
+            shown if standard error is a terminal.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -30,20 +31,20 @@ struct BackupCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("The file to write; '-' for standard output.", valueName: "path"))
     var path: String
 
-    @Flag(help: "Have the running agent send the copy over its admin socket.")
+    @Flag(help: "Get the backup from the running agent over its admin socket.")
     var fromAgent = false
 
-    @Flag(help: "Compress what goes to standard output with zstd; 'patina restore' knows it by its first bytes.")
+    @Flag(help: "Compress the stream on standard output with zstd. 'patina restore' detects the compression.")
     var compress = false
 
     @OptionGroup var format: FormatOptions
 
     func validate() throws {
         if path == "-", format.isChosen {
-            throw ValidationError("--\(format.json ? "json" : "csv") has no place when the backup goes to standard output.")
+            throw ValidationError("--\(format.json ? "json" : "csv") cannot be used when the backup goes to standard output.")
         }
-        if path != "-", compress { throw ValidationError("--compress is for streams: 'patina backup - --compress > \(path)'.") }
-        if path == "-", isatty(STDOUT_FILENO) == 1 { throw ValidationError("A backup is not for a terminal: redirect standard output.") }
+        if path != "-", compress { throw ValidationError("--compress applies only to streams: 'patina backup - --compress > \(path)'.") }
+        if path == "-", isatty(STDOUT_FILENO) == 1 { throw ValidationError("Cannot write a backup to a terminal: redirect standard output.") }
     }
 
     func run() async throws {
@@ -71,7 +72,7 @@ struct BackupCommand: ParsableCommand {
         Output.flush()
     }
 
-    /// To standard output.
+    /// Writes the backup to standard output.
     private func stream() throws {
         let database = try global.databasePath()
         let source = try SnapshotSource(of: .file(database), temporaryFile: database + ".snapshot")
@@ -81,7 +82,7 @@ struct BackupCommand: ParsableCommand {
         stream.finish()
     }
 
-    /// What the agent sends, to standard output or a file.
+    /// Receives a backup from the agent and writes it to standard output or a file.
     private func receive() async throws {
         let client = AdminClient(path: try global.adminSocket())
         guard path != "-" else {
@@ -107,23 +108,22 @@ struct BackupCommand: ParsableCommand {
 struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Replaces the database by a backup; the agent must be stopped.",
+        abstract: "Replace the database with a backup. The agent must be stopped.",
         discussion: """
-            Without an option the agent comes back as a new actor: what the former one wrote stays in the cluster under its name. With \
-            --self-actor-id it goes on as the actor of the database that is replaced, and with --actor-id as any other. It then never \
-            gives out a version number again that it may have given out after the backup, and learns its own later writes from its peers.
+            By default the agent restarts with a new actor ID; its earlier writes stay in the cluster under the old ID. With \
+            --self-actor-id it keeps the ID of the replaced database, and with --actor-id it takes the given one. In both cases it skips \
+            the version numbers that it may have used after the backup, and fetches its own later writes from its peers.
 
-            The backup is checked first, and a damaged one is refused. The backup stays as it is. Programs that have the database open \
-            for reading see the old rows until the restored ones are there, all at once. When the command is interrupted, the database \
-            is what it was, or the restored one.
+            The command validates the backup first and rejects a corrupted one. It does not modify the backup. The restore is atomic: \
+            readers see the old rows or the restored rows, even if the command is interrupted.
 
             A backup has no service registrations. Keep DATABASE-services in place, and this host keeps its registered services.
 
-            With '-' the backup is read from standard input, as 'patina backup -' writes it; so is a file that holds such a stream. \
-            Nothing is replaced before all of it has come, unharmed.
+            With '-' as the path, the command reads a stream from 'patina backup -' on standard input. It also accepts a file that \
+            contains such a stream. Nothing is replaced until the whole stream has been verified.
 
-            Where db.tombstone_retention_secs is set, take no backup that is older than half of it, unless all nodes go back to it: rows \
-            that were deleted since may stay on this node alone.
+            If db.tombstone_retention_secs is set, do not restore a backup that is older than half of that time, unless you restore it on \
+            all nodes. Otherwise, rows that were deleted after the backup may remain on this node.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -131,20 +131,20 @@ struct RestoreCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("The backup; '-' for standard input.", valueName: "path"))
     var path: String
 
-    @Flag(help: "Keep the actor id of the database that is replaced.")
+    @Flag(help: "Keep the actor ID of the replaced database.")
     var selfActorId = false
 
-    @Option(help: ArgumentHelp("Write as this actor from now on. No other agent may.", valueName: "uuid"))
+    @Option(help: ArgumentHelp("Use this actor ID from now on. No other agent may use it.", valueName: "uuid"))
     var actorId: String?
 
     @OptionGroup var format: FormatOptions
 
     func validate() throws {
         guard let actorId else { return }
-        // Corrosion takes both, and goes by the id.
+        // Corrosion accepts both options and uses the ID.
         if selfActorId, Dialect.current == .patina { throw ValidationError("--self-actor-id and --actor-id exclude each other.") }
         guard ActorID(actorId) != nil else {
-            throw ValidationError("'\(actorId)' is no actor id, such as 6c1f8a52-3e0b-4f57-9d44-2b9a7c0e5d13.")
+            throw ValidationError("'\(actorId)' is not an actor ID, such as 6c1f8a52-3e0b-4f57-9d44-2b9a7c0e5d13.")
         }
     }
 
@@ -187,7 +187,7 @@ extension RestoreCommand {
         }
     }
 
-    /// Nil unless the other nodes may have forgotten deletions of which the database knows nothing.
+    /// A warning if other nodes may already have collected the tombstones of deletions that the backup lacks.
     fileprivate static func warning(of database: String, _ store: StoreOptions) -> String? {
         let retentions =
             (store.tombstoneRetention.map { [("db.tombstone_retention_secs", $0)] } ?? [])
@@ -199,9 +199,9 @@ extension RestoreCommand {
         guard age > retention / 2 else { return nil }
         let seconds = age.components.seconds
         let words = seconds < 7_200 ? "\(seconds) seconds" : "\(seconds / 3_600) hours"
-        return "warning: the newest transaction in the backup is \(words) old, which is more than half of "
-            + "\(key): rows that were deleted since may stay on this node alone. Unless all nodes go back to this "
-            + "backup, move \(database) away and let this node join with an empty one"
+        return "warning: the newest transaction in the backup is \(words) old, which is more than half of \(key). Rows that were "
+            + "deleted after the backup may remain on this node. Unless you restore this backup on all nodes, move \(database) away "
+            + "and let this node join with an empty database"
     }
 
     fileprivate func restore(to database: String, as identity: Backup.Identity) throws -> Backup.Restoration {
@@ -215,7 +215,7 @@ extension RestoreCommand {
         let received = database + ".received"
         var (source, target) = (stat(), stat())
         if fstat(descriptor, &source) == 0, stat(received, &target) == 0, (source.st_dev, source.st_ino) == (target.st_dev, target.st_ino) {
-            throw Failure("\(received): a restore writes its own copy to this path: rename the backup first")
+            throw Failure("\(received): restore uses this path for a temporary file: rename the backup first")
         }
         let file = SnapshotFile(path: received)
         try file.takeAll(from: descriptor)
@@ -223,7 +223,7 @@ extension RestoreCommand {
     }
 }
 
-/// One line on a terminal's standard error that is written over and over.
+/// A progress line on standard error that is overwritten in place. It appears only on a terminal.
 struct ProgressLine {
     private let what: String
 
@@ -235,7 +235,7 @@ struct ProgressLine {
         if progress.total > 0 { Self.show("\(what) \(progress.done) of \(progress.total) pages") }
     }
 
-    /// Takes the place of the line before.
+    /// Replaces the previous line.
     static func show(_ text: String) {
         if isTerminal { Output.progress("\r\u{1B}[K\(VisibleText.shown(text))") }
     }
@@ -246,7 +246,7 @@ struct ProgressLine {
 }
 
 extension GlobalOptions {
-    /// The database that is meant: the option's, or the configuration's.
+    /// The path of the database: from `--db-path`, or else from the configuration.
     func databasePath() throws -> String {
         if let dbPath { return dbPath }
         return try configuration().database.path

@@ -2,9 +2,9 @@ import PatinaAgent
 import PatinaJSON
 import PatinaProtocol
 
-/// How the values of a row are printed.
+/// Formats SQL values for the output of `query` and `exec`.
 enum CellText {
-    /// The cells joined by bars, and a line feed.
+    /// Appends the cells, separated by `|`, and a newline.
     static func append(_ row: [Value], to line: inout [UInt8]) {
         for (index, value) in row.enumerated() {
             if index > 0 { line.append(UInt8(ascii: "|")) }
@@ -13,7 +13,7 @@ enum CellText {
         line.append(UInt8(ascii: "\n"))
     }
 
-    /// A blob is a list of its bytes in JSON, as in the HTTP API, and else as SQL writes it.
+    /// A blob is an array of bytes in JSON, as in the HTTP API, and an SQL literal in other formats.
     static func cell(_ value: Value, for form: RowPrinter.Form) -> JSONValue {
         switch value {
         case .null: .null
@@ -39,7 +39,7 @@ enum CellText {
         number == number.rounded() && number.magnitude < 1e15 ? "\(Int64(number))" : "\(number)"
     }
 
-    /// As Rust prints them: the fewest digits that tell the number, and as many zeros as it takes.
+    /// Formats like Rust: the shortest digits that round-trip, padded with zeros instead of an exponent.
     private static func withoutExponent(_ number: Double) -> String {
         guard number.isFinite else { return "" }
         let parts = number.magnitude.description.split(separator: "e")

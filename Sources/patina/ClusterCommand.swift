@@ -4,13 +4,13 @@ import PatinaJSON
 
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "What an agent knows of its cluster, and which one it belongs to.",
+        commandName: "cluster", abstract: "List members, rejoin, change the cluster ID, or audit rows.",
         subcommands: [ClusterMembers.self, ClusterMembershipStates.self, ClusterRejoin.self, ClusterSetID.self, ClusterAudit.self])
 }
 
 struct ClusterRejoin: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rejoin", abstract: "Has the agent on this host join its cluster again, as after a restart.")
+        commandName: "rejoin", abstract: "Make the local agent rejoin its cluster, as it does after a restart.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -19,8 +19,8 @@ struct ClusterRejoin: ParsableCommand {
 
 struct ClusterSetID: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set-id", abstract: "Moves the agent on this host to the cluster of this number, also for later starts.",
-        discussion: "Nodes with different numbers exchange no rows. The agent keeps those that it has, and brings them to its new cluster.")
+        commandName: "set-id", abstract: "Set the cluster ID of the local agent. The setting survives restarts.",
+        discussion: "Nodes with different cluster IDs exchange no data. The agent keeps its rows and replicates them to its new cluster.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -32,12 +32,14 @@ struct ClusterSetID: ParsableCommand {
 
 struct ClusterAudit: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "audit", abstract: "Compares all rows of the agent's database with those of other members.",
+        commandName: "audit", abstract: "Compare all rows with those of other members, and repair differences.",
         discussion: """
-            Rows that most others have otherwise are mended; each agent mends its own. Agents do this by themselves every ten minutes.
-            Prints a JSON object; "open" lists rows of which nobody can tell who is right, "left" counts those that were not looked into.
+            The agent repairs each of its rows that differs from the majority of members. Agents also run an audit every ten minutes.
 
-            Exit codes: 0 when nothing is left to do, 1 otherwise.
+            The output is a JSON object. "open" lists the rows for which there is no majority, and "left" counts the rows that were not \
+            examined.
+
+            Exit codes: 0 no differences remain; 1 otherwise.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -46,8 +48,8 @@ struct ClusterAudit: ParsableCommand {
     func run() async throws {
         let client = AdminClient(path: try global.adminSocket())
         do {
-            guard let before = try await client.send(.audit(begin: true)).first else { throw Failure("the agent gave no answer") }
-            guard before.count("members") > 1 else { throw Failure("no other member answers the agent: there is nothing to compare with") }
+            guard let before = try await client.send(.audit(begin: true)).first else { throw Failure("the agent sent an empty response") }
+            guard before.count("members") > 1 else { throw Failure("cannot audit: the agent reaches no other member to compare with") }
             var now = before
             while now.count("passes") == before.count("passes") {
                 try await Task.sleep(for: .milliseconds(300))

@@ -2,10 +2,10 @@ import PatinaAgent
 import PatinaIO
 import PatinaLogging
 
-/// The log of Corrosion's commands: lines on standard output, among the data. Scripts cut off the first line where they expect one, so
-/// there must be neither more nor fewer than there. Called as `patina`, the program has no such log.
+/// Reproduces the log lines that Corrosion's commands mix into standard output. Scripts drop these lines by position, so their number must
+/// match exactly. The log is silent when the program is called as `patina`.
 struct CommandLog {
-    /// The part of Corrosion that speaks, as its lines and `RUST_LOG` name it.
+    /// The Rust module path that appears in each line and that `RUST_LOG` filters on.
     let target: String
 
     static let main = CommandLog(target: "corrosion")
@@ -15,13 +15,13 @@ struct CommandLog {
     static let template = CommandLog(target: "corrosion::command::tpl")
     static let tls = CommandLog(target: "corrosion::command::tls")
 
-    /// Says what a command did: `lines` in the log when called as `corrosion`, and else `text` on standard error.
+    /// Reports what a command did: logs `lines` when called as `corrosion`, and otherwise prints `text` on standard error.
     func say(_ lines: String..., otherwise text: String) {
         guard Dialect.current == .corrosion else { return Output.error(text) }
         for line in lines { write(.info, line) }
     }
 
-    /// One line, if the program is called as `corrosion` and `RUST_LOG` lets it pass.
+    /// Logs one line if the program is called as `corrosion` and `RUST_LOG` allows the level.
     func write(_ level: Logger.Level, _ message: String, fields: KeyValuePairs<String, String> = [:]) {
         guard Dialect.current == .corrosion, let least = Self.filter.level(for: target), level >= least else { return }
         let name = String((" " + level.nameInCorrosion).suffix(5))
@@ -39,15 +39,15 @@ struct CommandLog {
         Output.flush()
     }
 
-    /// Directives that are not understood are passed over, as there: a command does not fail for its log.
+    /// Invalid directives are ignored, as in Corrosion, so that a log filter cannot make a command fail.
     private static let filter: LogFilter = {
         let text = Environment.variables["RUST_LOG"] ?? "info"
-        // A variable that is there and empty lets nothing pass.
+        // An empty variable disables logging.
         let directives = (text.isEmpty ? "off" : text).split(separator: ",").filter { (try? LogFilter(String($0))) != nil }
         return (try? LogFilter(directives.joined(separator: ","))) ?? LogFilter()
     }()
 
-    /// Also into a pipe.
+    /// Corrosion uses colours even in a pipe.
     private static let usesColors = (Environment.variables["NO_COLOR"] ?? "").isEmpty
 
     private static func styled(_ text: String, _ code: Int) -> String { usesColors ? "\u{1B}[\(code)m\(text)\u{1B}[0m" : text }

@@ -3,16 +3,16 @@ import PatinaCommandLine
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "config", abstract: "Checks a configuration file, or prints one to begin with.",
+        commandName: "config", abstract: "Validate a configuration file, or print a sample.",
         subcommands: [ConfigCheck.self, ConfigSample.self])
 }
 
 struct ConfigCheck: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Reads the configuration as an agent would, and says what is wrong with it.",
+        commandName: "check", abstract: "Validate the configuration as the agent does.",
         discussion: """
-            The environment counts as it does for an agent. Nothing is started, and no file that the configuration names is read. Keys \
-            that nobody knows are warnings; one that seems to decide who gets in is an error, as it is for an agent.
+            Environment variables apply as they do for the agent. The command starts nothing and does not read the files that the \
+            configuration refers to. An unknown key is a warning, or an error if it looks like a security setting.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -29,7 +29,7 @@ struct ConfigCheck: ParsableCommand {
 
 struct ConfigSample: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sample", abstract: "Prints a configuration file that has every key, with what it means and its default.")
+        commandName: "sample", abstract: "Print a sample configuration with every key, its description and its default.")
 
     func run() throws {
         Output.bytes(Array(Settings.sample.utf8))

@@ -6,28 +6,28 @@ import PatinaServices
 
 struct ConsulCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "consul", abstract: "Services of a Consul agent on this host.", subcommands: [ConsulSync.self, ConsulSchema.self])
+        commandName: "consul", abstract: "Replicate the services of a local Consul agent.", subcommands: [ConsulSync.self, ConsulSchema.self])
 }
 
 struct ConsulSync: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync",
-        abstract: "Copies services and checks of this host's Consul agent to every node, until it is stopped.",
+        abstract: "Replicate the services and health checks of the local Consul agent until stopped.",
         discussion: """
-            Asks the Consul agent that consul.client of the configuration names, and writes the tables consul_services and consul_checks \
-            through the agent on this host. While Consul does not answer, the rows stay as they are. docs/guides/service-discovery.md says more.
+            The command polls the Consul agent that consul.client names, and writes the tables consul_services and consul_checks through \
+            the local Patina agent. While Consul is unavailable, the rows stay unchanged. See docs/guides/service-discovery.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
 
     func run() async throws {
         let configuration = try global.configuration()
-        // Supervisors start it on every host, and take the exit code 0 for "nothing to do here".
+        // Supervisors start this command on every host and treat exit code 0 as "not needed here".
         if Dialect.current == .corrosion, !AgentConfiguration.mentionsConsul(file: global.configurationPath) {
             return CommandLog.main.write(.error, "missing `consul` block in corrosion config")
         }
-        // Nothing is ever half done: a transaction is sent as a whole.
+        // Exiting immediately is safe, because each transaction is sent in one request.
         for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
         CommandLog.consul.write(.info, "Setting up corrosion for consul sync")
         let bridge: ConsulBridge
@@ -45,7 +45,7 @@ struct ConsulSync: ParsableCommand {
     private static func say(_ event: ConsulEvent) {
         switch event {
         case .copied(let rows): Output.error("copied \(rows) rows")
-        case .failed(let reason): Output.error("\(reason)\n(the rows stay as they are; it is tried again)")
+        case .failed(let reason): Output.error("\(reason)\n(the rows are unchanged; retrying)")
         case .recovered: Output.error("Consul is copied again")
         case .leftOut(let text): Output.error("warning: \(text)")
         }
@@ -63,7 +63,7 @@ struct ConsulSync: ParsableCommand {
 
 struct ConsulSchema: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "schema", abstract: "Prints the schema file that `patina consul sync` needs.")
+        commandName: "schema", abstract: "Print the schema that `patina consul sync` requires.")
 
     func run() throws {
         Output.bytes(Array(ServiceTables.schema.utf8))

@@ -4,21 +4,21 @@ import PatinaStore
 
 struct Db: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "db", abstract: "Database files.",
+        commandName: "db", abstract: "Check, inspect or lock a database file.",
         subcommands: [DbCheck.self, DbWaiting.self, DbViolations.self, DbLock.self, DbSampleChanges.self])
 }
 
-/// The database that a command looks at.
+/// The optional argument that selects the database file of a `db` command.
 struct DatabaseArgument: ParsableArguments {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "The database. (default: that of the configuration)")
+    @Argument(help: "The database file. (default: db.path in the configuration)")
     var file: String?
 
-    /// Fails with 2: the exit code 1 would say something of the database.
+    /// Fails with exit code 2, because code 1 would mean that the database is corrupt.
     func path() throws -> String {
         do { return try file ?? global.databasePath() } catch let failure as Failure {
-            throw Failure("\(failure.message); or name the database", code: 2)
+            throw Failure("\(failure.message); or pass the database file as an argument", code: 2)
         }
     }
 }
@@ -26,13 +26,13 @@ struct DatabaseArgument: ParsableArguments {
 struct DbCheck: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Checks every invariant of a database file.",
+        abstract: "Check the integrity of a database file.",
         discussion: """
-            Looks at SQLite's own structures, and whether rows, clocks, tombstones, versions, bookkeeping and the reservation of version \
-            numbers agree (docs/reference/storage-format.md lists the invariants). Reads only. No agent may have the file open: stop it, or check a \
-            backup.
+            The command checks SQLite's own structures, and that rows, clocks, tombstones, versions and the version high-water mark are \
+            consistent. docs/reference/storage-format.md lists the invariants. The command only reads, but no agent may have the file \
+            open: stop the agent, or check a backup.
 
-            Exit codes: 0 the database is sound; 1 it is not, and each violation is a line; 2 the file could not be judged.
+            Exit codes: 0 the database is sound; 1 it is not, and each violation is printed; 2 the file could not be checked.
             """)
 
     @OptionGroup var database: DatabaseArgument
@@ -67,12 +67,13 @@ struct DbCheck: ParsableCommand {
 struct DbWaiting: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "waiting",
-        abstract: "Lists what other nodes wrote and no table shows.",
+        abstract: "List replicated changes that are not applied.",
         discussion: """
-            Values that a column does not take, rows whose key a table cannot hold, and versions that need a table or column that is not \
-            in the schema. They wait, are passed on to other nodes, and show as soon as they can. An agent may have the file open.
+            The list contains values that violate a column's type or constraints, rows whose key does not fit the table, and versions \
+            that need a table or column that the local schema lacks. The agent keeps these changes, replicates them to other nodes, and \
+            applies them as soon as it can. The agent may be running.
 
-            Exit codes: 0 done, whether there are any or not; 2 the file could not be read.
+            Exit codes: 0 success, even if changes are listed; 2 the file could not be read.
             """)
 
     @OptionGroup var database: DatabaseArgument
@@ -107,12 +108,12 @@ struct DbWaiting: ParsableCommand {
 struct DbViolations: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "violations",
-        abstract: "Lists rows that break a CHECK constraint.",
+        abstract: "List rows that violate a CHECK constraint.",
         discussion: """
-            CHECK constraints hold for those who write; what two nodes wrote at once may break one together. Every node shows the same \
-            rows then, and somebody has to decide what is right. An agent may have the file open.
+            CHECK constraints apply to local writes only, so merging concurrent writes can violate one. All nodes then have the same \
+            rows, and the application or the operator must correct them. The agent may be running.
 
-            Exit codes: 0 done, whether there are any or not; 2 the file could not be read.
+            Exit codes: 0 success, even if rows are listed; 2 the file could not be read.
             """)
 
     @OptionGroup var database: DatabaseArgument

@@ -7,25 +7,26 @@ import Synchronization
 
 struct DbLock: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "lock", abstract: "Runs a command while nobody can change the database's files.",
+        commandName: "lock", abstract: "Run a command while writes to the database are blocked.",
         discussion: """
-            For snapshots of a file system and the like; the database is its file together with PATH-wal. Waits up to 30 seconds for a \
-            transaction that is under way. Meanwhile the agent answers queries; writes wait, and may fail after 5 s. What other nodes \
-            wrote comes afterwards. `patina backup` makes a copy without holding anybody up.
+            Use this to take a file system snapshot, which must include both the database file and PATH-wal. The command waits up to 30 \
+            seconds for a running transaction. While the lock is held, the agent serves queries; writes wait and may fail after 5 \
+            seconds, and replicated changes are applied afterwards. `patina backup` needs no lock.
 
-            Exit codes: that of the command; 1 when a signal ended it, it cannot be started, or the database cannot be locked.
+            Exit codes: the exit code of the command; 1 if it was killed by a signal or could not be started, or if the database could \
+            not be locked.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @Argument(
-        help: ArgumentHelp("The command, as one argument. It is cut into words as by a shell; nothing is expanded.", valueName: "cmd"))
+        help: ArgumentHelp("The command, as one argument. It is split into words as in a shell, without expansion.", valueName: "cmd"))
     var command: String
 
     func run() throws {
         let words: [String]
         do { words = try ShellWords.split(command) } catch { throw Failure("\(error)", code: 2) }
-        guard !words.isEmpty else { throw Failure("the command is empty: name one, as in db lock 'cp -a /var/lib/patina /mnt'", code: 2) }
+        guard !words.isEmpty else { throw Failure("the command is empty: pass one, as in db lock 'cp -a /var/lib/patina /mnt'", code: 2) }
         let path = try global.databasePath()
         CommandLog.main.write(.info, "Opening DB file at \(path)")
         CommandLog.main.write(.info, "Acquiring lock...")
@@ -40,19 +41,19 @@ struct DbLock: ParsableCommand {
         if code != 0 { throw ExitCode(code ?? 1) }
     }
 
-    /// The command that runs; 0 before there is one.
+    /// The process ID of the command, or 0 before it has started.
     private static let child = Atomic<pid_t>(0)
 
-    /// Runs a program with our terminal, which one of `spawnProcess` could not read. Returns its exit code; nil when a signal ended it.
+    /// Runs a program that inherits our terminal, which `spawnProcess` does not allow. Returns its exit code, or nil if a signal killed it.
     private static func runInOurPlace(_ words: [String]) throws -> Int32? {
-        // The lock must outlast the command, so what would end us is passed on. A terminal sends its Ctrl-C to both.
+        // The lock must outlive the command, so termination signals are forwarded to it. A terminal already sends Ctrl-C to both processes.
         let passOn: @convention(c) (CInt) -> Void = { number in
             let process = DbLock.child.load(ordering: .relaxed)
             if process == 0 { _exit(1) }
             if number != SIGINT || tcgetpgrp(STDIN_FILENO) != getpgrp() { kill(process, number) }
         }
         for number in [SIGTERM, SIGHUP, SIGINT] {
-            // What the caller ignores, as `nohup` does, stays so for both.
+            // A signal that the caller ignores, as `nohup` does, stays ignored in both processes.
             let former = signal(number, SIG_IGN)
             if unsafeBitCast(former, to: Int.self) != unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, passOn) }
         }

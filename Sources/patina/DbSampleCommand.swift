@@ -6,25 +6,25 @@ import PatinaStore
 
 struct DbSampleChanges: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sample-changes", abstract: "Writes the newest changes as they travel between nodes, to train a dictionary on.",
+        commandName: "sample-changes", abstract: "Export recent changes in wire format, to train a compression dictionary.",
         discussion: """
-            One file ACTOR_VERSION_N.bin for each chunk, for `zstd --train`; they hold rows of the database. An agent may have it open. A \
-            cluster trains its own dictionaries unless it is given one: docs/internals/compression.md.
+            The command writes one file ACTOR_VERSION_N.bin per chunk, for `zstd --train`. The files contain row data. The agent may be \
+            running. A cluster trains its own dictionaries unless you provide one: see docs/internals/compression.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Option(help: ArgumentHelp("Where the files go; it is made if need be.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The output folder. It is created if it does not exist.", valueName: "folder"))
     var out: String
 
-    @Option(help: ArgumentHelp("So many versions at most.", valueName: "count"))
+    @Option(help: ArgumentHelp("The maximum number of versions.", valueName: "count"))
     var limit: UInt64 = 5_000
 
     func run() throws {
         let path = try global.databasePath()
         var count = 0
         do {
-            // No folder is left behind for a database that is not there.
+            // Do not create the folder if the database does not exist.
             if Files.exists(path) { try Files.makeDirectory(out) }
             try DatabaseLook.sample(path: path, versions: Int(clamping: limit)) { chunk, number in
                 try Files.write(chunk.body, to: "\(out)/\(chunk.id.actor.hexadecimal)_\(chunk.id.version)_\(number).bin", mode: 0o640)

@@ -6,11 +6,11 @@ import PatinaSim
 struct DevDemo: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "Runs two scenarios in the simulator, then three live agents, and prints their times side by side.",
+        abstract: "Run two simulations and a live cluster of three agents, and compare their timings.",
         discussion: """
-            The simulated part is two scenarios with all their checks. The live part starts three agents with mutual TLS on loopback, \
-            writes at one over HTTP and reads at the others, kills one with SIGKILL, writes on, restarts it, and waits until all three \
-            databases are equal.
+            The simulated part runs two scenarios with all their checks. The live part starts three agents with mutual TLS on loopback, \
+            writes to one over HTTP and reads from the others. It then kills one agent with SIGKILL, continues writing, restarts the \
+            agent, and waits until all three databases are equal.
             """)
 
     @Option(help: ArgumentHelp("The folder of the two scenarios, partition-heal.toml and restart-three.toml.", valueName: "folder"))
@@ -28,11 +28,11 @@ struct DevDemo: ParsableCommand {
         Output.line("3. Side by side")
         for line in DemonstrationTimes.table([partition, restart, live]).lines(indentation: 3) { Output.line(line) }
         Output.line("")
-        Output.line("   partition-heal has 20 nodes with milliseconds between them; restart-three does what the three live agents do.")
+        Output.line("   partition-heal simulates 20 nodes with milliseconds of latency; restart-three simulates the three live agents.")
         Output.flush()
     }
 
-    /// Runs a scenario, which must hold, and takes the times from its report.
+    /// Runs a scenario, which must pass, and returns the timings from its report.
     private func simulate(_ name: String) throws -> DemonstrationTimes {
         let file = "\(scenarios)/\(name).toml"
         let report: SimulationReport
@@ -46,7 +46,7 @@ struct DevDemo: ParsableCommand {
             throw Failure("\(file) failed; reproduce with: \(SimulationCommand.reproduction(file: file, seed: report.seed))")
         }
         let seconds = report.simulatedTime.components.seconds
-        Output.line("   \(file): \(report.checks.count) checks hold; \(seconds) s in \((report.wallTime ?? .zero).inMilliseconds)")
+        Output.line("   \(file): \(report.checks.count) checks passed; \(seconds) s in \((report.wallTime ?? .zero).inMilliseconds)")
         Output.flush()
         func time(_ name: String) -> Duration { .microseconds(Int64(((report.metric(name) ?? 0) * 1_000).rounded())) }
         return DemonstrationTimes(

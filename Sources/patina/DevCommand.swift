@@ -4,26 +4,26 @@ import PatinaIO
 
 struct Dev: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dev", abstract: "Whole clusters on this machine, and scripts, for trying things out.",
+        commandName: "dev", abstract: "Start a local cluster or a demo, to try Patina out.",
         subcommands: [DevCluster.self, DevDemo.self, DevRhai.self])
 }
 
 struct DevCluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Starts a local cluster of agents with mutual TLS; Ctrl-C stops it.",
+        abstract: "Start a local cluster of agents with mutual TLS. Ctrl-C stops it.",
         discussion: """
-            Every agent is a child process that listens on ports of 127.0.0.1 that are free, with certificates made for this cluster. \
-            The files are in a temporary folder that is removed at the end, unless --directory says where to keep them.
+            Each agent is a child process that listens on free ports of 127.0.0.1, with certificates that are generated for this cluster. \
+            The files are kept in a temporary folder and deleted on exit, unless you pass --directory.
             """)
 
-    @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("How many agents, 1 to 64.", valueName: "count"))
+    @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("The number of agents, from 1 to 64.", valueName: "count"))
     var nodes = 3
 
-    @Option(help: ArgumentHelp("Keep the files here, and begin with the databases that are here already.", valueName: "path"))
+    @Option(help: ArgumentHelp("Keep the files in this folder, and reuse the databases that it contains.", valueName: "path"))
     var directory: String?
 
-    @Option(help: ArgumentHelp("A schema file or folder. (default: one table of notes)", valueName: "path"))
+    @Option(help: ArgumentHelp("A schema file or folder. (default: a table named notes)", valueName: "path"))
     var schema: String?
 
     func validate() throws {

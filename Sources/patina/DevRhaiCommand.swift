@@ -5,11 +5,11 @@ import PatinaTemplates
 struct DevRhai: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rhai",
-        abstract: "Runs scripts: one JSON object a line in, one out.",
+        abstract: "Evaluate Rhai scripts, with one JSON request and response per line.",
         discussion: """
-            Each line has the key script, and may have mode (run or expression), scope (a script that runs before), modules (an object of \
-            names and sources for import) and limits. The answer has ok, type and value, or ok, kind, message and the place of the error, \
-            and what was printed.
+            Each request has the key script, and optionally mode (run or expression), scope (a script to run first), modules (an object \
+            of names and sources for import) and limits. A response has ok, type and value, or ok, kind, message and the position of the \
+            error. It also has the printed output.
             """)
 
     func run() throws {
@@ -18,12 +18,12 @@ struct DevRhai: ParsableCommand {
             do {
                 answer = ScriptTrial.answer(try JSONValue(json: Array(line.utf8)))
             } catch {
-                answer = .members(("ok", .boolean(false)), ("kind", .string("ErrorSystem")), ("message", .string("no JSON: \(error)")))
+                answer = .members(("ok", .boolean(false)), ("kind", .string("ErrorSystem")), ("message", .string("invalid JSON: \(error)")))
             }
             var writer = JSONWriter()
             answer.write(to: &writer)
             Output.bytes(writer.bytes + [UInt8(ascii: "\n")])
-            // Whoever asks line by line waits for each answer.
+            // The caller may wait for each response before it sends the next request.
             Output.flush()
         }
     }

@@ -6,19 +6,20 @@ import PatinaJSON
 struct FeedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "feed",
-        abstract: "Prints every change of every replicated row as it happens, one JSON object a line.",
+        abstract: "Stream all row changes, one JSON object per line.",
         discussion: """
-            Each line has the row before and after, and an id. When the agent restarts, the command goes on by itself where it was; to go \
-            on in another run, pass the last id to --after. The agent keeps the last changes for a week after somebody asked for them.
+            Each line has an ID and the row before and after the change. If the agent restarts, the command resumes automatically. To \
+            resume in a later run, pass the last ID to --after. The agent keeps recent changes for a week after the last request for the \
+            feed.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
 
-    @Option(help: ArgumentHelp("Begin behind the change of this id, not with the present.", valueName: "id"))
+    @Option(help: ArgumentHelp("Start after the change with this ID, instead of now.", valueName: "id"))
     var after: UInt64?
 
-    @Option(name: .customLong("table"), help: ArgumentHelp("Only changes of this table. May be repeated.", valueName: "name"))
+    @Option(name: .customLong("table"), help: ArgumentHelp("Show only changes to this table. May be repeated.", valueName: "name"))
     var tables: [String] = []
 
     @OptionGroup(isInUsage: false) var format: FormatOptions
@@ -27,7 +28,7 @@ struct FeedCommand: ParsableCommand {
 
     func run() throws {
         let client = try global.client(shown)
-        // A table would wait for rows that may never come, so a terminal gets JSON too.
+        // A table would buffer rows indefinitely, so a terminal gets JSON too.
         var printer = format.csv ? format.form.map { RowPrinter($0, columns: Self.columns) } : nil
         var last = after
         var pause: UInt32 = 1
@@ -51,7 +52,7 @@ struct FeedCommand: ParsableCommand {
             } catch AgentClientError.refused(_, let status, let reason) where status < 500 {
                 throw Failure(reason)
             } catch {
-                // An agent that was never there is no agent that restarts.
+                // Retry only if the agent has responded before; otherwise the address is probably wrong.
                 guard last != nil else { throw Failure("\(error)") }
                 Output.error("\(error); trying again in \(pause) s")
             }

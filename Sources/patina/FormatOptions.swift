@@ -3,20 +3,20 @@ import PatinaCommandLine
 import PatinaJSON
 
 private struct CSVOption: ParsableArguments {
-    @Flag(help: "Print CSV, the names of the columns first.")
+    @Flag(help: "Print CSV with a header row.")
     var csv = false
 
-    @Flag(help: "With --csv: put an apostrophe before each text that a spreadsheet would run as a formula.")
+    @Flag(help: "With --csv, prefix an apostrophe to text that a spreadsheet would evaluate as a formula.")
     var forSpreadsheets = false
 }
 
-/// How a command prints its data: `--json`, `--csv`, a table where somebody looks, and else the command's plain text, which programs read
-/// and which therefore never changes.
+/// Selects the output format of a command: `--json`, `--csv`, a table on a terminal, and otherwise the command's plain text. Scripts parse
+/// the plain text, so its layout must not change.
 struct FormatOptions: ParsableArguments {
     @Flag(help: "Print JSON.")
     var json = false
 
-    // Errors of usage are plain text too, and theirs is older than this option.
+    // Usage errors print the usage line, which scripts may compare, so these options are left out of it.
     @OptionGroup(isInUsage: false) private var later: CSVOption
 
     var csv: Bool { later.csv }
@@ -26,10 +26,10 @@ struct FormatOptions: ParsableArguments {
         if later.forSpreadsheets, !csv { throw ValidationError("--for-spreadsheets needs --csv.") }
     }
 
-    /// Somebody has asked for a form.
+    /// Whether `--json` or `--csv` was given.
     var isChosen: Bool { json || csv }
 
-    /// Corrosion has neither option: who gives one gets data alone, by whatever name the program was called.
+    /// Corrosion has neither option, so with one of them the output has no log lines, whatever the program's name.
     var dialect: Dialect { isChosen ? .patina : .current }
 
     /// Nil for the plain text.
@@ -38,11 +38,11 @@ struct FormatOptions: ParsableArguments {
         return dialect == .patina && Output.isTerminal ? .table : nil
     }
 
-    /// Prints data that make a table.
+    /// Prints tabular data.
     ///
     /// - Parameters:
-    ///   - document: what `--json` prints, with its last line feed; nil: an object a line for each row.
-    ///   - empty: what people are told in place of a table without rows.
+    ///   - document: the output of `--json`, with its final newline. If nil, each row is printed as one object per line.
+    ///   - empty: the text to show instead of an empty table.
     func print(_ listing: @autoclosure () -> Listing, json document: String? = nil, empty: String? = nil, plain: () -> Void) {
         guard let form else { return plain() }
         if json, let document { return Output.bytes(Array(document.utf8)) }
@@ -53,9 +53,9 @@ struct FormatOptions: ParsableArguments {
         printer.finish()
     }
 
-    /// Prints a report whose plain text is written for people already. CSV has a row for each value of the document.
+    /// Prints a report whose plain text is already readable. The CSV format has one row per value of the document.
     ///
-    /// - Parameter document: JSON, with its last line feed.
+    /// - Parameter document: JSON, with its final newline.
     func print(report document: @autoclosure () -> String, plain: () -> Void) {
         guard isChosen else { return plain() }
         let text = document()

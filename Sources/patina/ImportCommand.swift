@@ -7,31 +7,33 @@ import PatinaStore
 
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Takes over the database of another program.", subcommands: [ImportCorrosion.self])
+        commandName: "import", abstract: "Import a Corrosion database.", subcommands: [ImportCorrosion.self])
 }
 
 struct ImportCorrosion: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "corrosion",
-        abstract: "Makes this host's database of one of Corrosion, with who wrote what and what was deleted.",
+        abstract: "Import a Corrosion database, including its CRDT metadata and deletions.",
         discussion: """
-            The rows, their clocks, the deletions, the actor id, the versions of all actors, buffered changes, members and the cluster \
-            id go to the configuration's db.path, where there must be no database yet. PATH and its log stay as they are. Stop Corrosion \
-            first: what it writes later is not taken over. An agent does the same by itself when db.path is a database of Corrosion; so \
-            does this command then, and keeps what the file was as PATH.corrosion.
+            The command imports rows, clocks, deletions, the actor ID, the versions of all actors, buffered changes, members and the \
+            cluster ID into db.path, which must not exist yet. It does not modify PATH or its WAL. Stop Corrosion first, because later \
+            writes are not imported.
 
-            With --dry-run every row and clock is read, and nothing is written; Corrosion may run. It needs no configuration; where there \
-            is one, its schema files are compared with the tables.
+            If db.path is itself a Corrosion database, the command converts it in place and keeps the original as PATH.corrosion. The \
+            agent does the same automatically when it starts.
 
-            Exit codes: 0 the database was, or would be, taken over; 1 it is refused, and nothing was changed.
+            With --dry-run, the command reads every row and clock but writes nothing, and Corrosion may be running. A configuration is \
+            optional; if there is one, its schema files are compared with the tables.
+
+            Exit codes: 0 the database was imported, or can be; 1 it was rejected, and nothing was changed.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("Corrosion's database.", valueName: "path"))
+    @Argument(help: ArgumentHelp("The Corrosion database.", valueName: "path"))
     var path: String
 
-    @Flag(help: "Say what would happen, and change nothing.")
+    @Flag(help: "Report what would happen without changing anything.")
     var dryRun = false
 
     @OptionGroup var format: FormatOptions
@@ -68,11 +70,11 @@ struct ImportCorrosion: ParsableCommand {
         guard dryRun else { return Output.record("\(database ?? path): imported; Corrosion's database is \(kept ?? path)") }
         for sentence in survey.sentences { Output.record(sentence) }
         if let database, kept == nil {
-            Output.record("it would be imported to \(database), and stay as it is itself")
+            Output.record("the database would be imported to \(database); the original would stay unchanged")
         } else {
-            Output.record("an agent takes it over where it is, and keeps what it is now as \(CorrosionImport.keptPath(of: path))")
+            Output.record("an agent would convert the database in place and keep the original as \(CorrosionImport.keptPath(of: path))")
         }
-        Output.record("that needs \(survey.bytesNeeded) free bytes; nothing was changed")
+        Output.record("the import needs \(survey.bytesNeeded) free bytes; nothing was changed")
     }
 
     private func members(of survey: CorrosionSurvey, _ database: String?, _ kept: String?) -> [(String, JSONValue)] {

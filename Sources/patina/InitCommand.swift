@@ -6,28 +6,29 @@ import PatinaProtocol
 
 struct InitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Makes hosts a cluster with certificates: their configuration, folders, user and unit.",
+        commandName: "init", abstract: "Set up a host: configuration, certificates, user and systemd unit.",
         discussion: """
-            Run `patina init cluster` at the first host. For each other one, now or later, run `patina init invite` there, and give what \
-            it prints to `patina init join` at the new host.
+            Run `patina init cluster` on the first host. To add a host, run `patina init invite` on the first host, and pass its output \
+            to `patina init join` on the new one.
 
-            As root this writes /etc/patina and /var/lib/patina, and makes the user patina and a unit for systemd where no package has. \
-            With --config everything is put beside that file, for the user who calls. Nothing is started, and nothing overwritten: of a \
-            configuration whose agent is alone on loopback, as the package's, only [gossip] is changed, and a copy is kept.
+            As root, these commands write /etc/patina and /var/lib/patina, and create the user patina and a systemd unit unless a package \
+            has done so. With --config, they put everything next to that file, for the current user. They start nothing and overwrite \
+            nothing, with one exception: in a loopback-only configuration, such as the package's default, they replace [gossip] and keep \
+            a copy of the file.
             """,
         subcommands: [InitCluster.self, InitInvite.self, InitJoin.self, InitRenew.self])
 }
 
 struct InitCluster: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Begins a cluster: makes its authority, and this host its first member.",
+        commandName: "cluster", abstract: "Create a cluster: generate its CA and set up this host as the first member.",
         discussion: """
-            The authority's key, ca_key.pem beside the configuration, is for the caller alone and needed only for invitations. Whoever \
-            has it can join: keep a copy in a safe place, or keep it there only.
+            The CA's private key, ca_key.pem next to the configuration, is readable only by you and is needed only to create invitations. \
+            Anyone who has it can join the cluster. Back it up to a safe place, or move it there.
             """)
 
     @Argument(
-        help: ArgumentHelp("The IP address at which the other hosts reach this one; its UDP port is 4001 unless given.", valueName: "ip"))
+        help: ArgumentHelp("The IP address at which other hosts reach this one, with an optional UDP port (default: 4001).", valueName: "ip"))
     var address: String
 
     @OptionGroup var host: HostOptions
@@ -41,23 +42,23 @@ struct InitCluster: ParsableCommand {
         try setup.found(at: address).tell()
         let option = global.namesConfiguration ? " --config \(HostSetup.shellWord(global.configurationPath))" : ""
         Output.error("Invite each other host with\n    patina init invite ITS_ADDRESS\(option)")
-        Output.error("That needs \(setup.authorityKeyFile), which no other host does: keep a copy of it in a safe place.")
+        Output.error("Invitations need \(setup.authorityKeyFile). Other hosts do not need this key; keep a copy in a safe place.")
     }
 }
 
 struct InitInvite: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "invite", abstract: "Prints an invitation for another host, to be given to `patina init join` there.",
+        commandName: "invite", abstract: "Print an invitation for a new host, to pass to `patina init join` there.",
         discussion: """
-            It has a private key and a certificate for that host, valid for a year, the authority's certificate, and this host's address. \
-            Keep it secret: whoever has it can join. The authority's key is not in it; nor are schema files and settings, \
-            gossip.cluster_id included. Nothing is written here.
+            The invitation contains a private key and a one-year certificate for the new host, the CA certificate, and this host's \
+            address. Keep it secret, because anyone who has it can join. It does not contain the CA's key, schema files, or settings such \
+            as gossip.cluster_id. The command writes no files.
             """)
 
-    @Argument(help: ArgumentHelp("The IP address at which the others reach that host; its UDP port is 4001 unless given.", valueName: "ip"))
+    @Argument(help: ArgumentHelp("The IP address at which other hosts reach the new one, with an optional UDP port (default: 4001).", valueName: "ip"))
     var address: String
 
-    @Option(help: ArgumentHelp("The authority's private key. (default: ca_key.pem beside gossip.tls.ca_file)", valueName: "path"))
+    @Option(help: ArgumentHelp("The CA's private key. (default: ca_key.pem next to gossip.tls.ca_file)", valueName: "path"))
     var caKey: String?
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -67,21 +68,21 @@ struct InitInvite: ParsableCommand {
     func run() throws {
         guard
             global.namesConfiguration || global.configurationPath == HostSetup.systemConfiguration || Files.exists(global.configurationPath)
-        else { throw Failure("this host is in no cluster: invitations are made where `patina init cluster` ran") }
+        else { throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran") }
         let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), authorityKey: caKey)
         Output.line(invitation.text)
         var output = stat()
         if fstat(STDOUT_FILENO, &output) == 0, output.st_mode & S_IFMT == S_IFREG, output.st_mode & S_IROTH != 0 {
-            Output.error("warning: the invitation holds a private key, and all users may read its file: run `chmod 600` on that file")
+            Output.error("warning: the invitation contains a private key, and all users can read its file: run `chmod 600` on that file")
         }
         guard isatty(STDOUT_FILENO) == 1 else { return }
-        Output.error("\nRun `patina init join` at \(invitation.address.host), and paste the lines above. They are a secret.")
+        Output.error("\nRun `patina init join` on \(invitation.address.host), and paste the lines above. Keep them secret.")
     }
 }
 
 struct InitJoin: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "join", abstract: "Makes this host a member, by an invitation that is pasted or piped to standard input.")
+        commandName: "join", abstract: "Join a cluster with an invitation from standard input.")
 
     @OptionGroup var host: HostOptions
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -94,10 +95,10 @@ struct InitJoin: ParsableCommand {
 
 struct InitRenew: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "renew", abstract: "Replaces the certificate and key of this member with those of a new invitation on standard input.",
+        commandName: "renew", abstract: "Renew this host's certificate and key with a new invitation from standard input.",
         discussion: """
-            Certificates end after a year; the log and /v1/status warn 14 days before. The invitation must be for this host's address, \
-            and of its authority. An agent that runs takes the files within 30 seconds. The files keep their links, mode, owner and \
+            Certificates expire after a year; the log and /v1/status warn 14 days earlier. The invitation must be for this host's address \
+            and from the same CA. A running agent loads the new files within 30 seconds. The files keep their links, mode, owner and \
             encoding, and an interrupted renewal leaves a working pair.
             """)
 
@@ -111,15 +112,15 @@ struct InitRenew: ParsableCommand {
     }
 }
 
-/// How a host is set up.
+/// The options that `init cluster` and `init join` share.
 struct HostOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Who runs the agent; made when missing. (default: who owns the database's folder, else patina; with --config the caller)",
+            "The user that runs the agent, created if missing. (default: the owner of the database folder, or patina; with --config, you)",
             valueName: "name"))
     var user: String?
 
-    @Option(help: ArgumentHelp("The address to listen on, where the one that others reach is translated to it.", valueName: "ip"))
+    @Option(help: ArgumentHelp("The address to listen on, if the host is behind NAT.", valueName: "ip"))
     var listen: String?
 
     func validate() throws { _ = try listen.map { try Address($0, usualPort: HostSetup.usualPort) } }
@@ -138,7 +139,7 @@ struct HostOptions: ParsableArguments {
         setup.listen = try listen.map { try Address($0, usualPort: address.port) }
         switch global.apiAddr {
         case .address(let api): setup.api = api
-        case .secure, .unix: throw Failure("--api-addr is ip:port here; HTTPS and a Unix socket are keys of the configuration", code: 2)
+        case .secure, .unix: throw Failure("--api-addr must be ip:port here; set up HTTPS or a Unix socket in the configuration file", code: 2)
         case nil: break
         }
         return setup
@@ -154,16 +155,16 @@ extension HostSetup.Outcome {
 
 extension Invitation {
     fileprivate static func fromInput() throws -> Invitation {
-        if isatty(STDIN_FILENO) == 1 { Output.error("Paste what `patina init invite` has printed, and press Enter.") }
+        if isatty(STDIN_FILENO) == 1 { Output.error("Paste the output of `patina init invite`, and press Enter.") }
         return try Invitation(reading: STDIN_FILENO)
     }
 }
 
 extension Address {
-    /// An argument: an IP address, with a port or without.
+    /// Parses an IP address with an optional port.
     fileprivate init(_ text: String, usualPort port: UInt16) throws {
         guard let address = Address(text) ?? Address("\(text):\(port)") ?? Address("[\(text)]:\(port)"), address.port != 0 else {
-            throw ValidationError("'\(text)' is no IP address, such as 10.0.0.1, 10.0.0.1:4001 or 2001:db8::1.")
+            throw ValidationError("'\(text)' is not an IP address, such as 10.0.0.1, 10.0.0.1:4001 or 2001:db8::1.")
         }
         self = address
     }
@@ -174,6 +175,6 @@ extension Address {
         var isOfMany = high >> 56 == 0xFF
         if let number = ipv4 { isOfMany = number >> 28 == 0xE || number == UInt32.max }
         guard isUnspecified || isOfMany else { return }
-        throw ValidationError("Nobody reaches a host at '\(text)': name one of its addresses, such as 10.0.0.1.")
+        throw ValidationError("Other hosts cannot connect to '\(text)': use a unicast address of the host, such as 10.0.0.1.")
     }
 }

@@ -4,19 +4,19 @@ import PatinaProtocol
 
 struct SubsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "subs", abstract: "The queries that clients follow at the agent on this host.",
+        commandName: "subs", abstract: "Inspect the subscriptions of the local agent.",
         subcommands: [SubsListCommand.self, SubsInfoCommand.self])
 }
 
 struct SubsListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Prints the subscriptions, each with its id, its hash and its SQL.")
+        commandName: "list", abstract: "List the subscriptions with their ID, hash and SQL.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var format: FormatOptions
 
     func run() async throws {
-        try await AdminAnswer(to: .subscriptions, global, dialect: format.dialect).print(format, empty: "no query is followed") {
+        try await AdminAnswer(to: .subscriptions, global, dialect: format.dialect).print(format, empty: "there are no subscriptions") {
             Listing(records: $0.first?.array ?? [], columns: ["id", "hash", "sql", "ms_per_sec_cost"])
         }
     }
@@ -24,14 +24,14 @@ struct SubsListCommand: ParsableCommand {
 
 struct SubsInfoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "info", abstract: "Prints one subscription, which --hash or --id names, with the id of its last change.")
+        commandName: "info", abstract: "Show one subscription, selected by --hash or --id, with the ID of its last change.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Option(help: "The hash of its query, as in the header corro-query-hash.")
+    @Option(help: "The query hash, as in the corro-query-hash header.")
     var hash: String?
 
-    @Option(help: ArgumentHelp("Its id, as in the header corro-query-id.", valueName: "uuid"))
+    @Option(help: ArgumentHelp("The subscription ID, as in the corro-query-id header.", valueName: "uuid"))
     var id: ActorID?
 
     @OptionGroup var format: FormatOptions
@@ -43,12 +43,12 @@ struct SubsInfoCommand: ParsableCommand {
 
 struct PlumtreeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "plumtree", abstract: "The trees along which writes are broadcast.", subcommands: [PlumtreeStatsCommand.self])
+        commandName: "plumtree", abstract: "Inspect the broadcast trees.", subcommands: [PlumtreeStatsCommand.self])
 }
 
 struct PlumtreeStatsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "stats", abstract: "Prints the eager and the lazy peers of the agent on this host, and what it keeps for them.")
+        commandName: "stats", abstract: "Show the local agent's eager and lazy peers, and its broadcast caches.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var format: FormatOptions

@@ -1,12 +1,12 @@
 import PatinaJSON
 
-/// Data as rows and columns: what tables and CSV are made of.
+/// Rows and columns to print as a table or as CSV, usually flattened from JSON.
 struct Listing {
     var columns: [String]
     /// Each with as many cells as there are columns.
     var rows: [[JSONValue]]
 
-    /// One row for each object. Members of inner objects are columns of their own: `state.addr`.
+    /// Makes one row per object. Members of nested objects become separate columns, such as `state.addr`.
     init(records: [JSONValue], columns known: [String] = []) {
         let flat = records.map { Self.leaves(of: $0, opensLists: false) }
         var columns = known
@@ -15,7 +15,7 @@ struct Listing {
         rows = flat.map { leaves in columns.map { JSONValue.object(leaves)[$0] ?? .null } }
     }
 
-    /// One row for each value in a document of any shape, with the way to it: `checks.0.valid`.
+    /// Makes one row per value in a document, with its path, such as `checks.0.valid`.
     init(fields document: JSONValue) {
         columns = ["field", "value"]
         rows = Self.leaves(of: document, opensLists: true).map { [.string($0.key), $0.value] }
@@ -26,19 +26,19 @@ struct Listing {
         self.rows = rows
     }
 
-    /// Lines of a table in Markdown, the header first.
+    /// Parses a Markdown table.
     init(markdown: String) {
         let lines = markdown.split(separator: "\n")
         columns = Self.cells(ofMarkdown: lines.first ?? "").compactMap(\.string)
         rows = lines.dropFirst(2).map(Self.cells)
     }
 
-    /// Without the marks of code.
+    /// Splits a row of a Markdown table into cells and removes backticks.
     static func cells(ofMarkdown line: Substring) -> [JSONValue] {
         line.dropFirst(2).dropLast(2).split(separator: " | ", omittingEmptySubsequences: false).map { .string($0.filter { $0 != "`" }) }
     }
 
-    /// - Parameter opensLists: a list with objects in it is no value, but a way to values.
+    /// - Parameter opensLists: whether to descend into arrays that contain objects, instead of treating them as values.
     private static func leaves(of value: JSONValue, at path: String? = nil, opensLists: Bool) -> [JSONValue.Member] {
         func below(_ key: String, _ inner: JSONValue) -> [JSONValue.Member] {
             leaves(of: inner, at: path.map { "\($0).\(key)" } ?? key, opensLists: opensLists)

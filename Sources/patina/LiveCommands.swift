@@ -6,27 +6,26 @@ import PatinaSim
 
 struct Live: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "live", abstract: "Scenarios on real agents of this machine.", subcommands: [LiveRunCommand.self])
+        commandName: "live", abstract: "Run a scenario on real agents on this machine.", subcommands: [LiveRunCommand.self])
 }
 
 struct LiveRunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs a scenario on agent processes on loopback and judges its checks.",
+        abstract: "Run a scenario on local agent processes and evaluate its checks.",
         discussion: """
-            The agents talk through a relay that delays, loses and cuts their datagrams as the scenario says, and the same faults strike \
-            at the same times as in a simulated run of the same seed. The run takes as long as the scenario. It measures how exact \
-            the relay was, and is unusable when the machine was so late that the answer may be another. docs/guides/live-runs.md says when, and \
-            what is the same as in a simulation and what is not.
+            The agents communicate through a relay that delays and drops their datagrams as the scenario specifies. The same faults are \
+            injected at the same times as in a simulation with the same seed. The run takes as long as the scenario lasts. It measures \
+            the relay's timing accuracy, and is reported as unusable if the machine was so slow that the result may be wrong. See \
+            docs/guides/live-runs.md.
 
-            Exit codes: 0 all checks that were judged hold; 1 a check failed; 2 the scenario cannot be run, or the machine could not \
-            keep up.
+            Exit codes: 0 all evaluated checks passed; 1 a check failed; 2 the scenario cannot be run, or the machine could not keep up.
             """)
 
     @OptionGroup var scenario: ScenarioOptions
     @OptionGroup var seedOption: SeedOption
 
-    @Option(help: ArgumentHelp("How many agents; the same as --set topology.nodes=count.", valueName: "count"))
+    @Option(help: ArgumentHelp("The number of agents; the same as --set topology.nodes=count.", valueName: "count"))
     var nodes: Int?
 
     @OptionGroup var format: FormatOptions
@@ -36,13 +35,13 @@ struct LiveRunCommand: ParsableCommand {
             "Write report.html, report.json, metrics.json, trace.json and scenario.toml to this folder.", valueName: "folder"))
     var out: String?
 
-    @Flag(help: "Leave the agents' databases, logs and recordings behind, and say where; with --out below that folder.")
+    @Flag(help: "Keep the agents' databases, logs and recordings (inside --out, if given), and print their location.")
     var keep = false
 
     @Option(
         help: ArgumentHelp(
-            "The run is too late when the 99th percentile of the relay's delay error is larger than so many milliseconds. "
-                + "(default: when being late may have changed its answer)",
+            "Report the run as unusable if the p99 of the relay's delay error exceeds this. (default: only if the error may "
+                + "have changed the result)",
             valueName: "milliseconds"))
     var delayError: Double?
 
@@ -64,7 +63,7 @@ struct LiveRunCommand: ParsableCommand {
         do {
             outcome = try await running.value
         } catch is CancellationError {
-            throw Failure("interrupted; all agents are gone", code: 2)
+            throw Failure("interrupted; all agents have stopped", code: 2)
         } catch {
             throw Failure("\(error)", code: 2)
         }

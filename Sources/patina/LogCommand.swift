@@ -3,24 +3,24 @@ import PatinaCommandLine
 
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "log", abstract: "Changes what the agent on this host logs, while it runs.",
+        commandName: "log", abstract: "Change the log level of the running agent.",
         subcommands: [LogSetCommand.self, LogResetCommand.self])
 }
 
 struct LogSetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set", abstract: "Has the agent log what a filter lets pass, until it ends or `patina log reset` is called.")
+        commandName: "set", abstract: "Set the agent's log filter until it exits or `patina log reset` is run.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "A level (trace, debug, info, warn, error, off), and exceptions for parts of the agent: info,patina.http=debug.")
+    @Argument(help: "A level (trace, debug, info, warn, error, off), with optional overrides per component: info,patina.http=debug.")
     var filter: String
 
     func run() async throws { try await AdminAnswer(to: .setLogFilter(filter), global).tell() }
 }
 
 struct LogResetCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "reset", abstract: "Has the agent log what it did at its start.")
+    static let configuration = CommandConfiguration(commandName: "reset", abstract: "Restore the log filter that the agent started with.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -4,14 +4,14 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaLive
 
-/// Parses, runs, and turns whatever went wrong into a message on standard error and an exit code.
+/// The entry point: parses the command line, runs the command, and converts errors to a message and an exit code.
 @main
 enum Main {
     static func main() async {
-        // First of all: an agent makes something else of these signals, and one that comes before there is an agent must
-        // not end it. To other commands they mean what they always do.
+        // This must come first. The agent handles these signals, and one that arrives before its handlers are installed must not terminate
+        // it. Other commands keep the default behaviour.
         if CommandLine.arguments.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
-        // Signals that were blocked come now.
+        // This unblocks signals, so pending ones are delivered here.
         Inheritance.settle()
         Scheduling.prepareIfLiveAgent()
         let isCorrosion = Dialect.current == .corrosion
@@ -40,17 +40,17 @@ enum Main {
     }
 }
 
-/// A command did its work, and has an answer that programs read off its exit code.
+/// Thrown by a command that ran to completion and reports its result through a non-zero exit code.
 struct ExitCode: Error {
     let value: Int32
 
     init(_ value: Int32) { self.value = value }
 }
 
-/// A command could not do its work. The message is for the user; it says what, where, and what to do about it.
+/// Thrown by a command that failed. The message tells the user what failed and what to do.
 struct Failure: Error {
     let message: String
-    /// 1: it failed. 2: what was asked for made no sense.
+    /// 1 if the operation failed, 2 if the arguments were invalid.
     let code: Int32
 
     init(_ message: String, code: Int32 = 1) {

@@ -5,13 +5,13 @@ import PatinaStore
 
 struct ClusterMembers: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "Prints the members that the agent knows.",
+        commandName: "members", abstract: "List the members of the cluster.",
         discussion: """
-            A terminal, --json and --csv get all hosts, those that are down or have left included: name, state and since when, address, \
-            region, round trip, for how long each has lacked what others have, the room on its disk, its build and its problems. A * marks \
-            this one; what a terminal has no room for stands below its host. Anything else gets a JSON object for each member that is there.
+            On a terminal, and with --json or --csv, the list has all hosts, including those that are down or have left. It shows each \
+            host's name, state, address, region, round-trip time, replication lag, free disk space, build and health problems. A * marks \
+            this host. In a pipe, the command prints one JSON object per live member.
 
-            Asks the agent on its admin socket, so it must run on this host.
+            The command uses the admin socket, so it must run on the agent's host.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -26,7 +26,7 @@ struct ClusterMembers: ParsableCommand {
                 for line in table.lines(isComplete: true) { Output.line(line) }
                 return
             }
-            Output.error("warning: this agent names only the members that are there; it is of an earlier build")
+            Output.error("warning: this agent runs an older release and lists only live members")
         }
         try await AdminAnswer(to: .members, global, dialect: format.dialect).print(format) { Listing(records: $0) }
     }
@@ -35,7 +35,7 @@ struct ClusterMembers: ParsableCommand {
 struct ClusterMembershipStates: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-states",
-        abstract: "Prints what the agent remembers of each member: Alive, Suspect or Down, and its incarnation."
+        abstract: "Show the SWIM state (Alive, Suspect or Down) and incarnation of each member."
     )
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

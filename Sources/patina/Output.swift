@@ -2,12 +2,13 @@ import Glibc
 import PatinaIO
 import Synchronization
 
-/// Writes data to standard output and everything else to standard error.
+/// Buffers data for standard output, and writes messages to standard error. On a terminal it escapes control characters, so that stored
+/// data cannot control the terminal.
 enum Output {
-    /// Data that waits until it is worth a system call.
+    /// Output is buffered to save system calls.
     private static let buffer = Mutex<[UInt8]>([])
     private static let bufferBytes = 64 * 1_024
-    /// Somebody looks at standard output.
+    /// Whether standard output is a terminal.
     static let isTerminal = isatty(STDOUT_FILENO) == 1
     private static let hasErrorTerminal = isatty(STDERR_FILENO) == 1
 
@@ -16,15 +17,15 @@ enum Output {
         bytes(Array(text.utf8) + [UInt8(ascii: "\n")])
     }
 
-    /// One line of a list, whatever is in its cells, which tabs separate.
+    /// Prints tab-separated cells on one line, escaping any tabs and newlines in them.
     static func record(_ cells: String...) { line(cells.map { VisibleText.shown($0) }.joined(separator: "\t")) }
 
-    /// Data as it is. A terminal shows it at once, and control characters in place of obeying them.
+    /// Prints raw data. On a terminal it is flushed immediately, with control characters escaped.
     static func bytes(_ data: [UInt8]) {
         append(isTerminal ? Array(shown(String(decoding: data, as: UTF8.self)).utf8) : data)
     }
 
-    /// One line with codes for colours, which a terminal is to obey. Text of strangers in it must have been made visible.
+    /// Prints a line with colour codes. The caller must escape untrusted text in it.
     static func styled(_ line: String) { append(Array(line.utf8) + [UInt8(ascii: "\n")]) }
 
     private static func append(_ bytes: [UInt8]) {
@@ -35,7 +36,7 @@ enum Output {
         if isFull || isTerminal { flush() }
     }
 
-    /// Hands over everything that was written so far. When nobody reads any more (`patina query … | head`), the process ends quietly.
+    /// Writes the buffer. If the pipe is closed (`patina query … | head`), the process exits quietly.
     static func flush() {
         let pending = buffer.withLock { buffer in
             defer { buffer.removeAll(keepingCapacity: true) }
@@ -46,13 +47,13 @@ enum Output {
 
     private static func shown(_ text: String) -> String { VisibleText.shown(text, as: .json, keepsLines: true) }
 
-    /// One line for people.
+    /// Prints a message on standard error.
     static func error(_ text: String) {
         flush()
         progress((hasErrorTerminal ? shown(text) : text) + "\n")
     }
 
-    /// Text for people as it is, without a line end of its own. When nobody reads it, it is lost.
+    /// Prints text on standard error without a newline, ignoring write errors.
     static func progress(_ text: String) {
         write(Array(text.utf8), to: STDERR_FILENO)
     }

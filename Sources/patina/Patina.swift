@@ -2,20 +2,20 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaProtocol
 
-/// The command line. Everything below parses arguments, calls one module, and prints; the work is done there.
+/// The root of the command tree. Each command only parses its arguments, calls a library module and prints the result.
 struct Patina: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patina",
-        abstract: "Replicates a SQLite database over a cluster by gossip, and simulates whole clusters of it.",
+        abstract: "A replicated SQLite database for service discovery, with a deterministic simulator.",
         discussion: """
-            An agent keeps a SQLite database equal to those of all other agents of its cluster. Programs read and write it over HTTP at \
-            the agent beside them, without waiting for the network. The same protocol runs in a deterministic simulator.
+            Each host runs an agent with a full replica. Applications read and write it locally over HTTP. Changes spread by gossip and \
+            merge as CRDTs, so all replicas converge. The same protocol code runs in the simulator.
 
-            Global options may stand before or after the command. What they leave open is taken from the configuration file.
+            Global options may come before or after the command, and override the configuration file.
 
-            This is Patina \(Version.current). Called as corrosion, by a link, it prints what Corrosion prints: docs/reference/command-line.md.
+            This is Patina \(Version.current). See docs/reference/command-line.md.
 
-            Exit codes: 0 success; 1 the command failed, or a check of a simulation did; 2 the arguments, or the scenario, made no sense.
+            Exit codes: 0 success; 1 the command or a simulation check failed; 2 invalid arguments or scenario.
             """,
         version: Version.current,
         subcommands: [
@@ -30,27 +30,27 @@ struct Patina: ParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 }
 
-/// Options that every command takes, before or after its name.
+/// The options that every command accepts, before or after its name.
 struct GlobalOptions: ParsableArguments {
     @Option(name: [.short, .customLong("config")], help: ArgumentHelp("The configuration file.", valueName: "path"))
     var configurationPath = HostSetup.usualConfiguration
 
-    /// Whether the command line says where the configuration is.
+    /// Whether `--config` was given.
     var namesConfiguration: Bool { _configurationPath.isGiven }
 
     @Option(
         help: ArgumentHelp(
-            "The agent's HTTP interface, in place of the configuration's: ip:port, https://host:port or unix:/path.", valueName: "address"),
+            "The address of the agent's HTTP API: ip:port, https://host:port or unix:/path.", valueName: "address"),
         transform: { try APILocation(argument: $0) })
     var apiAddr: APILocation?
 
-    @Option(help: ArgumentHelp("The database file, in place of the configuration's db.path.", valueName: "path"))
+    @Option(help: ArgumentHelp("The database file. Overrides db.path.", valueName: "path"))
     var dbPath: String?
 
-    @Option(help: ArgumentHelp("The agent's admin socket, in place of the configuration's admin.uds_path.", valueName: "path"))
+    @Option(help: ArgumentHelp("The agent's admin socket. Overrides admin.uds_path.", valueName: "path"))
     var adminPath: String?
 
-    /// The configuration file with the global options over it.
+    /// Loads the configuration file and applies the global options to it.
     func configuration(for purpose: AgentConfiguration.Purpose = .command) throws -> AgentConfiguration {
         var configuration: AgentConfiguration
         do {
@@ -70,11 +70,11 @@ struct GlobalOptions: ParsableArguments {
 }
 
 extension APILocation {
-    /// For arguments: an error says what is understood.
+    /// Parses a command-line argument. The error lists the accepted forms.
     fileprivate init(argument: String) throws {
         guard let location = APILocation(argument) else {
             throw ValidationError(
-                "'\(argument)' is no address with a port, such as 127.0.0.1:8080 or [::1]:8080, nor https://host:port or unix:/path.")
+                "'\(argument)' is not an address with a port (such as 127.0.0.1:8080 or [::1]:8080), https://host:port or unix:/path.")
         }
         self = location
     }

@@ -5,14 +5,14 @@ import PatinaJSON
 
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "quarantine", abstract: "Lists and retries the versions and templates that have crashed the agent.",
-        discussion: "Asks the agent on its admin socket, so it must run on this host. docs/internals/quarantine.md says more.",
+        commandName: "quarantine", abstract: "List or retry the versions and templates that crashed the agent.",
+        discussion: "These commands use the admin socket, so they must run on the agent's host. See docs/internals/quarantine.md.",
         subcommands: [QuarantineListCommand.self, QuarantineRetryCommand.self])
 }
 
 struct QuarantineListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Prints what is quarantined on this host, why, and what to do.")
+        commandName: "list", abstract: "List the quarantined work on this host, with its cause and the next step.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -27,19 +27,18 @@ struct QuarantineListCommand: ParsableCommand {
 
 struct QuarantineRetryCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "retry", abstract: "Makes the agent try quarantined work again.",
+        commandName: "retry", abstract: "Make the agent retry quarantined work.",
         discussion: """
-            The agent retries within a few seconds. If the cause is still there, it crashes once more, and its next start quarantines the \
-            work again.
+            The agent retries within a few seconds. If the cause remains, it crashes again and quarantines the work at its next start.
 
-            Exit codes: 0 the work is released, or nothing is quarantined; 1 the id is not quarantined, or no agent answers.
+            Exit codes: 0 the work was released, or nothing is quarantined; 1 the ID is not quarantined, or the agent is unreachable.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @OptionGroup var format: FormatOptions
 
-    @Argument(help: ArgumentHelp("One entry, as patina quarantine list names it. (default: all entries)", valueName: "id"))
+    @Argument(help: ArgumentHelp("An ID from patina quarantine list. (default: all entries)", valueName: "id"))
     var id: String?
 
     func run() async throws {
@@ -48,7 +47,7 @@ struct QuarantineRetryCommand: ParsableCommand {
 }
 
 extension FormatOptions {
-    /// Prints the entries that an answer has under `key`. The plain text is a line for each.
+    /// Prints the entries under `key` in a response. The plain format has one line per entry.
     fileprivate func print(entries key: String, of answer: JSONValue, line: (JSONValue) -> String) {
         let entries = answer[key]?.array ?? []
         defer { Output.flush() }

@@ -8,18 +8,18 @@ import PatinaProtocol
 struct Query: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "query",
-        abstract: "Asks the agent with one SQL statement that only reads, and prints the rows.",
+        abstract: "Run a read-only SQL statement and print the rows.",
         discussion: """
-            One row a line, cells joined by a bar. NULL is printed as nothing, a blob as x'…' in hexadecimal, text as it is, without \
-            quotes or escapes. The rows are printed as they come. A terminal gets a table, in which control characters are shown, since it \
-            would obey them. --json prints an object a line.
+            In a pipe, the command streams one row per line with cells separated by |. NULL is empty, a blob is x'…' in hexadecimal, and \
+            text is not quoted or escaped. On a terminal it prints a table and escapes control characters. With --json it prints one \
+            object per line.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var statement: StatementOptions
 
-    @Flag(help: "Print the names of the columns first.")
+    @Flag(help: "Print the column names first.")
     var columns = false
 
     @OptionGroup(isInUsage: false) var format: FormatOptions
@@ -54,14 +54,14 @@ struct Query: ParsableCommand {
 struct Execute: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "exec",
-        abstract: "Runs one SQL statement that writes, as a transaction of its own.",
+        abstract: "Run a SQL statement that writes, in its own transaction.",
         discussion: """
-            Returns once the agent has committed it; the other agents get it in the background. A terminal, --json and --csv get the rows \
-            of a RETURNING clause; anything else is told how many rows were changed, and no more.
+            The command returns when the local agent has committed; replication continues in the background. On a terminal, and with \
+            --json or --csv, it prints the rows of a RETURNING clause. Otherwise it prints only the number of changed rows.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var statement: StatementOptions
     @OptionGroup(isInUsage: false) var format: FormatOptions
 
@@ -76,7 +76,7 @@ struct Execute: ParsableCommand {
             throw Failure(error)
         }
         for result in reply.results {
-            // Nothing was written, and nobody would see the rows.
+            // Corrosion rejects a read-only statement here, because its rows would be discarded.
             if format.dialect == .corrosion, reply.version == nil, result.rowsAffected == 0, !result.rows.isEmpty {
                 throw Failure("Execute returned results - did you mean to call query?")
             }
@@ -102,40 +102,40 @@ struct Execute: ParsableCommand {
 }
 
 extension FormatOptions {
-    /// A line beside the rows, which has no place in JSON and CSV.
+    /// Prints a note after the rows. With JSON or CSV it goes to standard error.
     fileprivate func remark(_ text: String) { isChosen ? Output.error(text) : Output.line(text) }
 }
 
-/// What `query` and `exec` have in common.
+/// The arguments that `query` and `exec` share.
 struct StatementOptions: ParsableArguments {
-    @Argument(help: ArgumentHelp("The statement.", valueName: "sql"))
+    @Argument(help: ArgumentHelp("The SQL statement.", valueName: "sql"))
     var sql: String
 
     @Option(
         name: .customLong("param"),
-        help: ArgumentHelp("The value of the next parameter of the statement, as text. May be repeated.", valueName: "text"))
+        help: ArgumentHelp("The value of the next statement parameter, as text. May be repeated.", valueName: "text"))
     var parameters: [String] = []
 
-    @Flag(help: "Print how long it took, last.")
+    @Flag(help: "Print the elapsed time at the end.")
     var timer = false
 
     @Option(
         name: .customLong("timeout"),
-        help: ArgumentHelp("Give up after so many seconds; 0: never. (default: what the agent thinks fit)", valueName: "seconds"))
+        help: ArgumentHelp("The timeout in seconds, or 0 for none. (default: the agent's setting)", valueName: "seconds"))
     var timeoutSeconds: Double?
 
     var statement: Statement {
         Statement(sql, parameters.isEmpty ? .none : .positional(parameters.map { .text($0) }))
     }
 
-    /// A year is more than anybody waits, and far from where durations end.
+    /// One year: longer than any real timeout, and far from overflowing a `Duration`.
     private static let longestSeconds = 31_536_000.0
 
     var timeout: Duration? { timeoutSeconds.map { .seconds(min($0, Self.longestSeconds)) } }
 
     func validate() throws {
         guard let timeoutSeconds else { return }
-        // Corrosion takes any number of 64 bits.
+        // Corrosion accepts any 64-bit number.
         guard timeoutSeconds >= 0, timeoutSeconds <= Self.longestSeconds || Dialect.current == .corrosion else {
             throw ValidationError("--timeout must be a number of seconds, 0 or more, not \(timeoutSeconds).")
         }
@@ -146,7 +146,7 @@ struct StatementOptions: ParsableArguments {
 }
 
 extension GlobalOptions {
-    /// A client of the agent that is meant. The configuration is read when it says where the agent is, or how it is to be spoken to.
+    /// A client for the selected agent. The configuration supplies the address, token and TLS settings that the options omit.
     func client(_ shown: ShownTokenOptions? = nil) throws -> AgentClient {
         let token = try shown?.value()
         do {
@@ -155,7 +155,7 @@ extension GlobalOptions {
                 return try token == nil ? apiAddr.client(beside: api) : apiAddr.client(api, token: token)
             }
             var api = try configuration().api
-            // Where there is one token only, that of the environment is meant for another agent.
+            // If the agent has a single configured token, the one in the environment must be for another agent.
             if api.tokensFile != nil, let given = Environment.variables[Environment.tokenVariable], !given.isEmpty {
                 api.bearerToken = try ShownToken.checked(given, of: Environment.tokenVariable)
             }
@@ -168,14 +168,14 @@ extension GlobalOptions {
 }
 
 extension Failure {
-    /// What the agent says speaks for itself: whoever typed the command knows what was asked.
+    /// Shows the agent's error message without the request, which the user has just typed.
     init(_ error: AgentClientError) {
         switch error {
         case .refused(let request, 401, _):
             self.init(
-                "\(request): 401, the agent demands a token. That of the configuration (api.authorization) is shown to the "
-                    + "configuration's agent only; \(Environment.tokenVariable) in the environment is shown to every one, as is that of "
-                    + "--token-file. Where the agent has named tokens, `patina token create` makes one")
+                "\(request): 401, the agent requires a token. Pass one with --token-file or \(Environment.tokenVariable); the "
+                    + "token in api.authorization is sent only to the agent of that configuration. If the agent uses named tokens, "
+                    + "create one with `patina token create`")
         case .refused(_, _, let reason) where !reason.isEmpty: self.init(reason)
         default: self.init("\(error)")
         }

@@ -4,16 +4,16 @@ import PatinaCommandLine
 struct Reload: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reload",
-        abstract: "Makes the agent on this host read its schema files, tokens, certificates and external address again.",
+        abstract: "Reload the agent's schema files, tokens, certificates and external address.",
         discussion: """
-            Tables, columns and indexes that are new are created. A column that is gone or different, and a table that DROP TABLE IF \
-            EXISTS names, is an error unless destructive changes are allowed: here, or by db.allow_destructive_schema in the \
-            configuration. What such a column or table held is then lost on this node; other nodes do what their own files say.
+            The agent creates new tables, columns and indexes. A removed or changed column, or a DROP TABLE IF EXISTS, is an error unless \
+            --allow-destructive or db.allow_destructive_schema allows it. Such a change deletes the data on this node only; each node \
+            applies its own schema files.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Flag(help: "Drop columns and tables, and change columns, where the files say so.")
+    @Flag(help: "Allow dropping tables and columns, and changing columns.")
     var allowDestructive = false
 
     func run() async throws {
@@ -24,7 +24,7 @@ struct Reload: ParsableCommand {
 
 struct ReloadDictionaries: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reload-dicts", abstract: "Makes the agent on this host read the dictionaries in gossip.compression.dict_dir again.")
+        commandName: "reload-dicts", abstract: "Reload the compression dictionaries in gossip.compression.dict_dir.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -36,7 +36,7 @@ struct ReloadDictionaries: ParsableCommand {
 }
 
 extension AdminAnswer {
-    /// As `tell`, and with the line that Corrosion adds.
+    /// Prints the response, followed by the log line that Corrosion adds after a reload.
     fileprivate func tellOfReload(failure heading: String, success: String) throws {
         do {
             try tell()

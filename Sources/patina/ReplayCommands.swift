@@ -7,33 +7,33 @@ import PatinaSim
 struct SimShrink: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shrink",
-        abstract: "Reduces a failing run to a small scenario that fails in the same way.",
+        abstract: "Reduce a failing run to a minimal scenario that fails the same way.",
         discussion: """
-            Faults are written out and taken away one by one, as are workloads, nodes, time, link rules and settings, as long as the same \
-            check fails. The small scenario is printed, or written to --out.
+            The command removes faults, workloads, nodes, time, link rules and settings one by one, as long as the same check still \
+            fails. It prints the reduced scenario, or writes it to --out.
 
-            Exit codes: 0 a scenario was found; 2 the run does not fail, or cannot be read.
+            Exit codes: 0 a scenario was found; 2 the run does not fail or cannot be read.
             """)
 
-    @Argument(help: ArgumentHelp("A scenario, or the folder of a run.", valueName: "file|folder"))
+    @Argument(help: ArgumentHelp("A scenario file, or the output folder of a run.", valueName: "file|folder"))
     var source: String
 
-    @Option(help: ArgumentHelp("The failing seed. (default: that of the run, or the first of run.seeds)", valueName: "number"))
+    @Option(help: ArgumentHelp("The failing seed. (default: the run's seed, or the first of run.seeds)", valueName: "number"))
     var seed: UInt64?
 
     @Option(help: ArgumentHelp("Write the scenario to this file.", valueName: "file"))
     var out: String?
 
-    @Option(help: ArgumentHelp("Runs at most.", valueName: "number"))
+    @Option(help: ArgumentHelp("The maximum number of runs.", valueName: "number"))
     var runs = 600
 
-    @Option(help: ArgumentHelp("Processes at the same time. (default: one for each core)", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of parallel processes. (default: one per core)", valueName: "number"))
     var jobs: Int?
 
     @OptionGroup var overrides: OverrideOptions
     @OptionGroup var drawOption: DrawOption
 
-    @Option(help: ArgumentHelp("The mistake with which the run failed, as with sim run.", valueName: "name"))
+    @Option(help: ArgumentHelp("The injected bug with which the run failed, as in sim run.", valueName: "name"))
     var mutant: String?
 
     func run() throws {
@@ -55,7 +55,7 @@ struct SimShrink: ParsableCommand {
         }
         if out == nil { Output.bytes(Array(outcome.text.utf8)) }
         Output.error("from \(outcome.before)")
-        Output.error("to   \(outcome.after), in \(outcome.runs) runs\(outcome.isMinimal ? "" : "; more runs may find less")")
+        Output.error("to   \(outcome.after), in \(outcome.runs) runs\(outcome.isMinimal ? "" : "; more runs may reduce it further")")
         let again = SimulationCommand.reproduction(file: out ?? "FILE", seed: outcome.seed)
         Output.error("violates \(outcome.violated); reproduce with: \(again)\(outcome.mutant.map { " --mutant \($0.rawValue)" } ?? "")")
     }
@@ -64,39 +64,41 @@ struct SimShrink: ParsableCommand {
 struct SimReplay: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
-        abstract: "Runs a simulated run, or a recorded agent, again and compares, or stops in the middle and shows the state.",
+        abstract: "Replay a simulation or a recorded agent, to verify it or inspect its state.",
         discussion: """
-            The folder is one that sim run --out wrote. Without --until the run goes to its end and the trace hashes are compared; where \
-            they differ, the first step that does is shown.
+            For a folder from sim run --out, the command repeats the run and compares the trace hashes. If they differ, it shows the \
+            first step that differs.
 
-            Or it is one that agent --record wrote, or one log in it. Every event is handed to the same node again, and what it wants is \
-            compared with what it wanted; where they differ, the first event and both are shown.
+            For a folder or log from agent --record, it passes each recorded event to a new node and compares the effects. If they \
+            differ, it shows the event and both sets of effects.
 
-            Exit codes: 0 identical, or shown; 1 different; 2 the folder is damaged, or of another scenario.
+            With --until, it stops at that point and shows the state.
+
+            Exit codes: 0 identical, or the state was shown; 1 different; 2 the folder is corrupted or belongs to another scenario.
             """)
 
-    @Argument(help: ArgumentHelp("The folder of a run, or of a recording.", valueName: "folder"))
+    @Argument(help: ArgumentHelp("The output folder of a run, or a recording.", valueName: "folder"))
     var folder: String
 
     @Option(
         help: ArgumentHelp(
-            "Stop there: a time (12.5s, cut.end), the number of a step or of a recorded event, or violation.", valueName: "event"))
+            "Stop at a time (12.5s, cut.end), at a step or event number, or at the first violation (violation).", valueName: "event"))
     var until: String?
 
     @Option(help: ArgumentHelp("Show this node only.", valueName: "number"))
     var node: Int?
 
-    @Option(help: ArgumentHelp("Compare with the run of this folder, in place of a new run.", valueName: "folder"))
+    @Option(help: ArgumentHelp("Compare with the run in this folder instead of a new run.", valueName: "folder"))
     var against: String?
 
-    @Option(help: ArgumentHelp("The mistake that the nodes have. (default: that of the run)", valueName: "name"))
+    @Option(help: ArgumentHelp("The bug to inject. (default: the run's mutant)", valueName: "name"))
     var mutant: String?
 
     @OptionGroup var format: FormatOptions
 
     func validate() throws {
         guard format.isChosen, until != nil else { return }
-        throw ValidationError("--\(format.json ? "json" : "csv") is for a comparison; --until shows the state, to people.")
+        throw ValidationError("--\(format.json ? "json" : "csv") cannot be used with --until, which prints text only.")
     }
 
     func run() throws {
@@ -148,12 +150,13 @@ struct SimReplay: ParsableCommand {
 struct Compare: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compare",
-        abstract: "Puts two results side by side: deltas with confidence intervals, and distances of distributions.",
+        abstract: "Compare the metrics of two simulated or live runs.",
         discussion: """
-            Each result is a metrics.json, the folder of a run, or a folder of such folders: several runs. Intervals come from resampling \
-            whole runs and need at least two on each side; fewer than ten are no evidence. Those of percentiles count writes, too.
+            Each result is a metrics.json, the folder of a run, or a folder of several runs. The command prints differences with \
+            confidence intervals, and the distances between distributions. The intervals come from resampling whole runs (and writes, for \
+            percentiles). They need at least two runs on each side, and are unreliable with fewer than ten.
 
-            Exit codes: 0 compared; 1 a bound was given and is exceeded; 2 a result cannot be read.
+            Exit codes: 0 success; 1 the limit of --ks-at-most is exceeded; 2 a result cannot be read.
             """)
 
     @Argument(help: ArgumentHelp("The first result.", valueName: "a"))
@@ -162,16 +165,16 @@ struct Compare: ParsableCommand {
     @Argument(help: ArgumentHelp("The second result.", valueName: "b"))
     var right: String
 
-    @Option(help: ArgumentHelp("Another result like b: how far two of the same kind are apart.", valueName: "result"))
+    @Option(help: ArgumentHelp("A second result of the same kind as b, to show the noise between runs.", valueName: "result"))
     var floor: String?
 
-    @Option(help: ArgumentHelp("Fail when the KS distance of the propagation latency is larger.", valueName: "0..1"))
+    @Option(help: ArgumentHelp("Fail if the Kolmogorov-Smirnov distance of the propagation latency exceeds this.", valueName: "0..1"))
     var ksAtMost: Double?
 
     @OptionGroup var format: FormatOptions
 
     @Option(
-        help: ArgumentHelp("Write the comparison to this file as one page, too; without a file, print the page.", valueName: "file"),
+        help: ArgumentHelp("Also write the comparison to this HTML file. Without a file, print the HTML.", valueName: "file"),
         alone: "-")
     var html: String?
 

@@ -4,14 +4,14 @@ import PatinaIO
 import PatinaJSON
 import PatinaTemplates
 
-/// Prints rows as they come: as a table for people, as one JSON object each, or as CSV. Any number of them takes a bounded memory.
+/// Streams rows as a table, as JSON lines or as CSV, in bounded memory.
 struct RowPrinter {
     enum Form: Equatable {
         case table, json
         case csv(isForSpreadsheets: Bool)
     }
 
-    /// A table is as wide as its cells, so rows wait for each other: so many at most, with so many bytes. Then another table begins.
+    /// Column widths depend on all cells, so a table buffers its rows up to these limits and then starts a new table.
     private static let pageRows = 1_000
     private static let pageBytes = 1 << 20
 
@@ -39,12 +39,12 @@ struct RowPrinter {
         }
     }
 
-    /// Prints what waits. A table without rows has its header.
+    /// Prints the buffered rows, or only the header if there were none.
     mutating func finish() {
         if form == .table, !page.isEmpty || !hasPrinted { printPage() }
     }
 
-    /// Readers of JSON keep one member of a name: the second `a` is `a:1`, as in SQLite's views.
+    /// JSON parsers drop duplicate keys, so a second column `a` becomes `a:1`, as in SQLite's views.
     static func distinct(_ names: [String]) -> [String] {
         var taken: Set<String> = []
         return names.map { name in
@@ -60,13 +60,13 @@ struct RowPrinter {
 
     // MARK: CSV
 
-    /// As RFC 4180 has it, with line feeds. NULL is nothing, and an empty text two quotes, as PostgreSQL tells them apart.
+    /// Writes RFC 4180 with LF line endings. As in PostgreSQL, NULL is an empty field and an empty string is two quotes.
     private func printCSV(_ row: [JSONValue]) {
         let quote = UInt8(ascii: "\"")
         var line: [UInt8] = []
         for (index, cell) in row.enumerated() {
             if index > 0 { line.append(UInt8(ascii: ",")) }
-            // A negative number is no formula, and stays a number.
+            // A negative number is not a formula and needs no apostrophe.
             let isGuarded = form == .csv(isForSpreadsheets: true) && cell.number == nil
             let bytes = (isGuarded ? SpreadsheetText.inert(cell.cellText) : cell.cellText).utf8
             if cell == .string("") || bytes.contains(where: ",\"\r\n".utf8.contains) {
@@ -106,7 +106,7 @@ struct RowPrinter {
         }
     }
 
-    /// Cells that are too wide for the terminal stand below each other, broken between words. A long word stays whole, to be copied.
+    /// Prints a row that is too wide for the terminal as one cell per line, wrapped between words. Long words stay intact for copying.
     private static func printBlock(_ cells: [(title: String, text: String)], width: Int) {
         let indentation = min(cells.map { TextTable.width($0.title) }.max() ?? 0, width / 2) + 2
         for (title, text) in cells {

@@ -1,11 +1,11 @@
 import PatinaCommandLine
 
-/// `--set`, of every command that reads a scenario.
+/// The `--set` option of every command that reads a scenario.
 struct OverrideOptions: ParsableArguments {
     @Option(
         name: .customLong("set"),
         help: ArgumentHelp(
-            "Replace a value of the scenario, such as topology.nodes=50 or link.*.loss=5%. May be repeated.", valueName: "path=value"))
+            "Override a scenario value, such as topology.nodes=50 or link.*.loss=5%. May be repeated.", valueName: "path=value"))
     var settings: [String] = []
 }
 
@@ -19,14 +19,14 @@ struct ScenarioOptions: ParsableArguments {
     var settings: [String] { overrides.settings }
 }
 
-/// `--seed`, of commands that look at one run.
+/// The `--seed` option of commands that work on a single run.
 struct SeedOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The seed of all randomness. (default: the first of run.seeds)", valueName: "number"))
+    @Option(help: ArgumentHelp("The random seed. (default: the first of run.seeds)", valueName: "number"))
     var seed: UInt64?
 }
 
-/// `--swarm`, of commands that look at one run.
+/// The `--swarm` option of commands that work on a single run.
 struct DrawOption: ParsableArguments {
-    @Flag(name: .customLong("swarm"), help: "Draw the values that [swarm] names from the seed, as sim swarm does.")
+    @Flag(name: .customLong("swarm"), help: "Randomise the values in [swarm] from the seed, as sim swarm does.")
     var draws = false
 }

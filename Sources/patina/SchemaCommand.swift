@@ -5,43 +5,43 @@ import PatinaStore
 
 struct SchemaCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "schema", abstract: "Schema files.", subcommands: [SchemaCheckCommand.self])
+        commandName: "schema", abstract: "Validate schema files.", subcommands: [SchemaCheckCommand.self])
 }
 
 struct SchemaCheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Says whether schema files can be replicated, and rewrites what cannot.",
+        abstract: "Check that schema files can be replicated, and suggest fixes.",
         discussion: """
-            Reads files, and of directories every .sql file in the order of their names, as an agent does; without any, those that \
-            db.schema_paths of the configuration names. Needs no agent and no database, and changes nothing.
+            The command reads the given files, and the .sql files of given folders in name order, as the agent does. Without arguments it \
+            reads db.schema_paths from the configuration. It needs no agent or database, and changes nothing.
 
-            What is accepted is a line for each table, with what its parts mean when other nodes write too. What is refused is a line with \
-            file, line and reason for each fault, and the whole definition that is accepted instead. docs/guides/schemas.md explains the rules.
+            For each accepted table, it explains how the table behaves under concurrent writes. For each error, it prints the file, line \
+            and reason, and a definition that would be accepted. See docs/guides/schemas.md.
 
-            Exit codes: 0 everything is accepted; 1 something is refused, or a file cannot be read.
+            Exit codes: 0 everything is accepted; 1 there is an error, or a file cannot be read.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("Schema files, or directories of them.", valueName: "path"))
+    @Argument(help: ArgumentHelp("Schema files, or folders that contain them.", valueName: "path"))
     var paths: [String] = []
 
     @OptionGroup var format: FormatOptions
 
-    @Flag(help: "Print the files as they would be accepted, and what is left to do on standard error.")
+    @Flag(help: "Print the corrected files, and any remaining errors on standard error.")
     var rewrite = false
 
     func validate() throws {
         guard format.isChosen, rewrite else { return }
-        throw ValidationError("--\(format.json ? "json" : "csv") has the rewritten statements already; leave --rewrite out.")
+        throw ValidationError("--\(format.json ? "json" : "csv") already includes the rewritten statements; omit --rewrite.")
     }
 
     func run() throws {
         let check: SchemaCheck
         do {
             let paths = try paths.isEmpty ? global.configuration().database.schemaPaths : paths
-            guard !paths.isEmpty else { throw Failure("no schema files: name some, or set db.schema_paths in the configuration") }
+            guard !paths.isEmpty else { throw Failure("no schema files: pass them as arguments, or set db.schema_paths in the configuration") }
             check = try SchemaCheck(try SchemaFiles.load(paths))
         } catch let error as AgentError {
             guard case .schema(let reason) = error else { throw Failure("\(error)") }
@@ -64,7 +64,7 @@ struct SchemaCheckCommand: ParsableCommand {
         for rewrite in refusal.rewrites { Output.line("\n\(rewrite)") }
     }
 
-    /// Fails when something is left that only a person can decide.
+    /// Fails if errors remain that cannot be corrected automatically.
     private func printRewritten(_ check: SchemaCheck) throws {
         for file in check.mended {
             if check.mended.count > 1 { Output.line("-- \(file.path)") }

@@ -9,64 +9,65 @@ import PatinaServices
 struct ServiceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "service",
-        abstract: "Services of this host, without any Consul: registers them, checks them, lists those of all hosts.",
+        abstract: "Register and list services with health checks.",
         subcommands: [ServiceRegister.self, ServiceDeregister.self, ServiceList.self, ServiceReport.self])
 }
 
 struct ServiceRegister: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "register",
-        abstract: "Registers a service of this host, or takes it in the place of the one with its id, checks included.",
-        discussion: "The agent on this host keeps it, checks it, and tells all other hosts. docs/guides/service-discovery.md says more.")
+        abstract: "Register a service on this host, or replace the service with the same ID.",
+        discussion: "The local agent stores the service, runs its health checks and replicates both to all hosts. See "
+            + "docs/guides/service-discovery.md.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("The name by which it is found.", valueName: "name"))
+    @Argument(help: ArgumentHelp("The service name.", valueName: "name"))
     var names: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Definitions of services and checks as Consul has them, in JSON or HCL, in place of the other options; '-' for standard input.",
+            "A file with Consul service and check definitions in JSON or HCL, instead of the other options; '-' for standard input.",
             valueName: "path"))
     var file: String?
 
-    @Option(help: ArgumentHelp("Tells services of one host apart. (default: the name)", valueName: "text"))
+    @Option(help: ArgumentHelp("An ID that is unique on this host. (default: the name)", valueName: "text"))
     var id: String?
 
-    @Option(help: ArgumentHelp("The port that it listens on.", valueName: "number"))
+    @Option(help: ArgumentHelp("The service's port.", valueName: "number"))
     var port: Int?
 
-    @Option(help: ArgumentHelp("Where it listens, if that is not the host's address.", valueName: "address"))
+    @Option(help: ArgumentHelp("The service's address. (default: the host's address)", valueName: "address"))
     var address: String?
 
     @Option(name: .customLong("tag"), help: ArgumentHelp("A tag. May be repeated.", valueName: "text"))
     var tags: [String] = []
 
-    @Option(name: .customLong("meta"), help: ArgumentHelp("Something else to say of it. May be repeated.", valueName: "key=value"))
+    @Option(name: .customLong("meta"), help: ArgumentHelp("A metadata entry. May be repeated.", valueName: "key=value"))
     var meta: [String] = []
 
-    @Option(help: ArgumentHelp("Healthy while this URL answers with 2xx.", valueName: "url"))
+    @Option(help: ArgumentHelp("Add a health check that passes if this URL returns 2xx.", valueName: "url"))
     var http: String?
 
-    @Option(help: ArgumentHelp("Healthy while somebody accepts connections there.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("Add a health check that passes if this address accepts TCP connections.", valueName: "host:port"))
     var tcp: String?
 
-    @Option(help: ArgumentHelp("Healthy while this command succeeds. It runs as the agent's user, by /bin/sh.", valueName: "command"))
+    @Option(help: ArgumentHelp("Add a health check that passes if this command succeeds. It runs in /bin/sh as the agent's user.", valueName: "command"))
     var script: String?
 
-    @Option(help: ArgumentHelp("Healthy while `patina service report` is called within this time: 30s.", valueName: "time"))
+    @Option(help: ArgumentHelp("Add a health check that fails unless `patina service report` is run within this time, such as 30s.", valueName: "time"))
     var ttl: String?
 
-    @Option(help: ArgumentHelp("Between two checks: 10s.", valueName: "time"))
+    @Option(help: ArgumentHelp("The time between health checks. (default: 10s)", valueName: "time"))
     var interval: String?
 
-    @Option(help: ArgumentHelp("How long a check may take, if not 10s; commands have 30s.", valueName: "time"))
+    @Option(help: ArgumentHelp("The timeout of a health check. (default: 10s, or 30s for --script)", valueName: "time"))
     var timeout: String?
 
     func run() async throws {
         let wanted = try file.map(Self.read) ?? (services: [definition()], checks: [])
         do throws(RegistryFault) {
-            // All of them, before any of them counts.
+            // Validate every definition before registering any.
             for service in wanted.services { for check in try ServiceDefinition(service).checks { try check.validate(for: .owner) } }
             for check in wanted.checks { try CheckDefinition(check).validate(for: .owner) }
         } catch {
@@ -80,7 +81,7 @@ struct ServiceRegister: ParsableCommand {
         do {
             let file = try ServiceFile(try Files.read(path == "-" ? "/dev/stdin" : path, limit: 1 << 20))
             if !file.others.isEmpty {
-                Output.error("warning: \(path): passed over as settings of Consul's agent: \(file.others.joined(separator: ", "))")
+                Output.error("warning: \(path): ignored these Consul agent settings: \(file.others.joined(separator: ", "))")
             }
             return (file.services, file.checks)
         } catch {
@@ -88,7 +89,7 @@ struct ServiceRegister: ParsableCommand {
         }
     }
 
-    /// What is no time is named by its option: errors about definitions speak of keys that nobody has written here.
+    /// Validates durations here, so that an error names the option instead of a JSON key that the user never wrote.
     private func checkTimes() throws {
         for (option, text) in [("--interval", interval), ("--timeout", timeout), ("--ttl", ttl)] {
             guard let text, GoDuration(text).map({ $0.value <= .zero }) ?? true else { continue }
@@ -130,11 +131,11 @@ struct ServiceRegister: ParsableCommand {
 
 struct ServiceDeregister: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "deregister", abstract: "Takes back what `patina service register` did.")
+        commandName: "deregister", abstract: "Deregister a service from this host.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("The service's id, which is its name unless it was given another one.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The service ID, which is its name by default.", valueName: "id"))
     var id: String
 
     func run() async throws { try await global.order(.deregister(id: id)) }
@@ -142,11 +143,11 @@ struct ServiceDeregister: ParsableCommand {
 
 struct ServiceReport: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "report", abstract: "Says how a service is that was registered with --ttl.")
+        commandName: "report", abstract: "Report the health of a service that was registered with --ttl.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("The service's id, or that of a check.", valueName: "id"))
+    @Argument(help: ArgumentHelp("A service ID or a check ID.", valueName: "id"))
     var id: String
 
     @Argument(help: ArgumentHelp("passing, warning or critical.", valueName: "status"))
@@ -163,7 +164,7 @@ struct ServiceReport: ParsableCommand {
         do {
             try await global.order(.report(check: check, status: health, output: output ?? ""))
         } catch let failure where check != id {
-            // A check that has a name of its own.
+            // The ID may be that of a check instead of a service.
             do { try await global.order(.report(check: id, status: health, output: output ?? "")) } catch { throw failure }
         }
     }
@@ -171,17 +172,17 @@ struct ServiceReport: ParsableCommand {
 
 struct ServiceList: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Lists the services of all hosts, with how they are.",
-        discussion: "One instance a line: name, health, host, address, port and tags.")
+        commandName: "list", abstract: "List the services of all hosts with their health.",
+        discussion: "Each line is one instance: name, health, host, address, port and tags.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
     @OptionGroup var format: FormatOptions
 
-    @Argument(help: ArgumentHelp("Only those of these names.", valueName: "name"))
+    @Argument(help: ArgumentHelp("List only services with these names.", valueName: "name"))
     var names: [String] = []
 
-    /// What the catalogue of an agent says, as far as SQL can.
+    /// Approximates the agent's service catalogue in SQL.
     private static let query = """
         SELECT s.name,
             CASE WHEN m.state IS NULL AND n.node IS NULL OR m.state IN ('down', 'left') THEN 'critical' ELSE (
@@ -222,12 +223,12 @@ struct ServiceList: ParsableCommand {
         }
     }
 
-    /// Members are known by where they gossip.
+    /// A member's address includes its gossip port.
     private static func withoutPort(_ text: String) -> String { Address(text)?.host ?? text }
 }
 
 extension GlobalOptions {
-    /// Has the agent on this host do something with its services.
+    /// Sends a service command to the local agent.
     fileprivate func order(_ order: ServiceOrder) async throws {
         do {
             _ = try await AdminClient(path: adminSocket()).send(.service(order)) { level, message in Output.error("\(level): \(message)") }

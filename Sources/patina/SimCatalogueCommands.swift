@@ -5,10 +5,10 @@ import PatinaSim
 struct SimShow: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Prints a scenario with everything spelled out, and its hash.",
+        abstract: "Print a scenario with all defaults filled in, and its hash.",
         discussion: """
-            Two files with the same hash are the same experiment. With --swarm, the scenario that a swarm runs with one seed: its values, \
-            faults and chaos points. Exit code 2: the file or an override cannot be understood.
+            Two files with the same hash describe the same experiment. With --swarm, the output has the values, faults and chaos points \
+            that a swarm uses for one seed. The exit code is 2 if the file or an override is invalid.
             """)
 
     @OptionGroup var options: ScenarioOptions
@@ -28,11 +28,11 @@ struct SimShow: ParsableCommand {
     }
 }
 
-/// How the tables of the simulator are printed. Their plain text is Markdown, for the documents.
+/// The output options of the commands that list faults, checks and metrics. The plain format is Markdown, which the manual includes.
 struct CatalogueOptions: ParsableArguments {
     @OptionGroup var format: FormatOptions
 
-    @Flag(help: "Print a table in Markdown, also on a terminal.")
+    @Flag(help: "Print a Markdown table, even on a terminal.")
     var markdown = false
 
     func validate() throws {
@@ -49,9 +49,9 @@ struct CatalogueOptions: ParsableArguments {
 }
 
 struct SimFaults: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "faults", abstract: "What can break in a scenario.")
+    static let configuration = CommandConfiguration(commandName: "faults", abstract: "List the faults that a scenario can inject.")
 
-    @Flag(help: "Print all kinds, their keys and the engines that can bring them about. This is what the command does anyway.")
+    @Flag(help: "List all fault kinds with their keys and supported engines. This is the default.")
     var list = false
 
     @OptionGroup var catalogue: CatalogueOptions
@@ -60,9 +60,9 @@ struct SimFaults: ParsableCommand {
 }
 
 struct SimChecks: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "checks", abstract: "What a scenario can demand.")
+    static let configuration = CommandConfiguration(commandName: "checks", abstract: "List the checks that a scenario can use.")
 
-    @Flag(help: "Print all checks. This is what the command does anyway.")
+    @Flag(help: "List all checks. This is the default.")
     var list = false
 
     @OptionGroup var catalogue: CatalogueOptions
@@ -72,7 +72,7 @@ struct SimChecks: ParsableCommand {
 
 struct SimMetrics: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "metrics", abstract: "The numbers that a run reports, and that a check can bound.")
+        commandName: "metrics", abstract: "List the metrics that a run reports and that checks can limit.")
 
     @OptionGroup var catalogue: CatalogueOptions
 
@@ -81,9 +81,9 @@ struct SimMetrics: ParsableCommand {
 
 struct SimChaos: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "chaos", abstract: "The points in the code at which a scenario can make something unlucky happen.")
+        commandName: "chaos", abstract: "List the chaos points, where a scenario can trigger rare code paths.")
 
-    @Flag(help: "Print all points. This is what the command does anyway.")
+    @Flag(help: "List all chaos points. This is the default.")
     var list = false
 
     @OptionGroup var catalogue: CatalogueOptions
@@ -94,26 +94,26 @@ struct SimChaos: ParsableCommand {
 struct SimMutants: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mutants",
-        abstract: "Mistakes that show whether checks find them.",
+        abstract: "List or inject known bugs, to verify that the checks catch them.",
         discussion: """
-            With scenarios that name mutants, such as scenarios/negative/*.toml, runs each with each of its own until it fails, and prints \
-            a table. Exit code 1: a mutant survived.
+            Given scenarios that name mutants, such as scenarios/negative/*.toml, the command runs each scenario with each of its mutants \
+            until a check fails, and prints a table. The exit code is 1 if a mutant survived.
             """)
 
     @Argument(help: ArgumentHelp("Scenarios with a line \"# mutants: NAME, NAME\".", valueName: "file"))
     var files: [String] = []
 
-    @Option(help: "Seeds that a mutant may survive.")
+    @Option(help: "The maximum number of seeds to try per mutant.")
     var seeds: UInt64 = 500
 
-    @Flag(help: "Print all mutants. This is what the command does anyway.")
+    @Flag(help: "List all mutants. This is the default.")
     var list = false
 
     @OptionGroup var catalogue: CatalogueOptions
 
     func run() throws {
         guard !files.isEmpty else { return catalogue.print(Catalogue.mutants) }
-        // A hunt takes minutes, and a table would show nothing before its end.
+        // The search takes minutes, and a table could be printed only at its end.
         let isForEyes = catalogue.form == .table
         let form = isForEyes ? nil : catalogue.form
         var printer = form.map { RowPrinter($0, columns: Listing(markdown: MutantHunt.header).columns) }
@@ -133,7 +133,7 @@ struct SimMutants: ParsableCommand {
         if !isComplete { throw ExitCode(1) }
     }
 
-    /// - Parameter cells: a row of the table of a hunt.
+    /// - Parameter cells: one row of the result table.
     private static func sentence(_ cells: [String]) -> String {
         let (seed, found) = (cells[cells.count - 2], cells[cells.count - 1])
         let end = UInt64(seed) == nil ? "SURVIVES, \(seed) seeds fails" : "dies at seed \(seed) of \(found)"

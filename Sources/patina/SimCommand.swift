@@ -3,7 +3,7 @@ import PatinaSim
 
 struct Sim: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sim", abstract: "Whole clusters in one deterministic process.",
+        commandName: "sim", abstract: "Simulate a cluster deterministically, with fault injection.",
         subcommands: [
             SimRun.self, SimShow.self, SimFaults.self, SimChecks.self, SimMetrics.self, SimChaos.self, SimMutants.self, SimSwarm.self,
             SimMerge.self,
@@ -16,12 +16,12 @@ struct Sim: ParsableCommand {
 struct SimRun: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs a scenario and judges its checks.",
+        abstract: "Run a scenario and evaluate its checks.",
         discussion: """
-            The same build, scenario and seed give the same run on every machine; the trace hash in the report says so. A run that fails \
-            prints one line that reproduces it.
+            The same build, scenario and seed give the same run and the same trace hash on every machine. A failing run prints the \
+            command that reproduces it.
 
-            Exit codes: 0 all checks that were judged hold; 1 a check failed; 2 the scenario cannot be read, or no check could be judged.
+            Exit codes: 0 all evaluated checks passed; 1 a check failed; 2 the scenario cannot be read, or no check could be evaluated.
             """)
 
     @OptionGroup var scenario: ScenarioOptions
@@ -30,15 +30,14 @@ struct SimRun: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Give all nodes a mistake, to see whether the checks find it; \"patina sim mutants\" lists them.", valueName: "name"))
+            "Inject a known bug into all nodes, to test the checks. \"patina sim mutants\" lists the bugs.", valueName: "name"))
     var mutant: String?
 
     @OptionGroup var format: FormatOptions
 
     @Option(
         help: ArgumentHelp(
-            "Write report.html, report.json, metrics.json, trace.json (for Perfetto) and scenario.toml, the scenario with everything "
-                + "spelled out, to this folder.", valueName: "folder"))
+            "Write report.html, report.json, metrics.json, trace.json (for Perfetto) and the expanded scenario.toml to this folder.", valueName: "folder"))
     var out: String?
 
     /// The mutant with this name.

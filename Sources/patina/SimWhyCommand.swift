@@ -7,29 +7,29 @@ import PatinaSim
 struct SimWhy: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",
-        abstract: "Finds the event that made a run fail.",
+        abstract: "Find the root cause of a failing run.",
         discussion: """
-            Runs the failing run again up to a moment, lets it go on with new randomness, and narrows down where the share of futures \
-            that fail jumps. Where Patina itself left a repair undone, it names the event in which that was due. The answer is the same \
-            on every machine and with any number of jobs.
+            The command replays the run up to some point, continues it several times with new randomness, and searches for the event \
+            after which the failure rate of these forked runs jumps. If Patina itself omitted a repair, the command names the event at \
+            which the repair was due. The result is the same on every machine and with any number of jobs.
 
-            Exit codes: 0 a failure is explained; 2 the run does not fail, cannot be read, or is too large for the budget.
+            Exit codes: 0 the failure is explained; 2 the run does not fail, cannot be read, or exceeds the budget.
             """)
 
     @OptionGroup var scenario: ScenarioOptions
     @OptionGroup var seedOption: SeedOption
     @OptionGroup var drawOption: DrawOption
 
-    @Option(help: ArgumentHelp("Give all nodes a mistake, as for sim run.", valueName: "name"))
+    @Option(help: ArgumentHelp("Inject a known bug into all nodes, as in sim run.", valueName: "name"))
     var mutant: String?
 
-    @Option(help: ArgumentHelp("Explain the check that has this in its name. (default: the first that fails)", valueName: "text"))
+    @Option(help: ArgumentHelp("Explain the check whose name contains this text. (default: the first failed check)", valueName: "text"))
     var check: String?
 
-    @Option(help: ArgumentHelp("Simulated work after which the search ends, about one for each event.", valueName: "number"))
+    @Option(help: ArgumentHelp("Stop the search after about this many simulated events.", valueName: "number"))
     var budget = WhyCommand.defaultBudget
 
-    @Option(help: ArgumentHelp("Processes at the same time. (default: one for each core)", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of parallel processes. (default: one per core)", valueName: "number"))
     var jobs: Int?
 
     @OptionGroup var format: FormatOptions
@@ -40,11 +40,11 @@ struct SimWhy: ParsableCommand {
     @Flag(help: .hidden)
     var worker = false
 
-    /// For `scripts/measure/why.py`: in place of an explanation, says of each of these steps whether the mutant did something in it.
+    /// For `scripts/measure/why.py`: instead of an explanation, prints whether the mutant was active in each of these steps.
     @Option(help: .hidden)
     var misdeeds: String?
 
-    /// For the same: in place of an explanation, names the first duty that is neglected, also in a run that holds.
+    /// For `scripts/measure/why.py`: instead of an explanation, prints the first violated liveness obligation, even if the run passes.
     @Flag(help: .hidden)
     var lapse = false
 
@@ -77,14 +77,14 @@ struct SimWhy: ParsableCommand {
                     Output.flush()
                 }
             }
-            answer = try command.run { ticker.show("\($0.futures) futures, \($0.percent) % of the budget", isLast: false) }
+            answer = try command.run { ticker.show("\($0.futures) forked runs, \($0.percent) % of the budget", isLast: false) }
         } catch {
             throw Failure("\(error)", code: 2)
         }
         switch answer {
         case .holds(let advice): throw Failure(advice, code: 2)
         case .explained(let explanation):
-            ticker.show("\(explanation.cost.futures) futures, done", isLast: true)
+            ticker.show("\(explanation.cost.futures) forked runs, done", isLast: true)
             format.print(report: explanation.json) { for line in explanation.lines { Output.line(line) } }
             Output.flush()
         }

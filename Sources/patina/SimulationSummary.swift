@@ -1,7 +1,7 @@
 import PatinaAgent
 import PatinaSim
 
-/// A report for people: what was run, whether each check holds, and the numbers.
+/// Formats the report of a simulated or live run for the terminal: parameters, checks, faults and metrics.
 enum SimulationSummary {
     static func lines(_ report: SimulationReport) -> [String] {
         var lines: [String] = []
@@ -47,7 +47,7 @@ enum SimulationSummary {
         if failed.isEmpty {
             let judged = report.checks.count(where: \.isJudged)
             let left = report.checks.count - judged
-            lines.append("\(judged) checks hold" + (left == 0 ? "" : ", \(left) were not judged"))
+            lines.append("\(judged) checks passed" + (left == 0 ? "" : ", \(left) were not evaluated"))
         } else {
             lines.append("\(failed.count) of \(report.checks.count) checks failed: \(failed.map(\.name).joined(separator: ", "))")
         }
@@ -66,7 +66,7 @@ enum SimulationSummary {
         return "\(hundredths / 100).\(fraction < 10 ? "0" : "")\(fraction) s"
     }
 
-    /// Whole numbers in groups of three, others with at most three digits behind the point.
+    /// Groups the digits of integers by three, and rounds other numbers to three decimals.
     private static func number(_ value: Double) -> String {
         guard value.magnitude < 1e15 else { return "\(value)" }
         if value == value.rounded() { return (value < 0 ? "-" : "") + grouped(UInt64(value.magnitude)) }

@@ -4,7 +4,7 @@ import PatinaRuntime
 import PatinaStore
 import Synchronization
 
-/// The stream of a snapshot on its way to standard output.
+/// Writes a backup stream to standard output, optionally compressed.
 final class SnapshotOutput: Sendable {
     private let compressor: Mutex<StreamCompressor?>
 
@@ -18,7 +18,7 @@ final class SnapshotOutput: Sendable {
     }
 }
 
-/// The stream of a snapshot on its way to a file, which is removed with this unless it is given another name.
+/// Receives a backup stream into a temporary file. The file is deleted with this object unless `finish` renames it.
 final class SnapshotFile: Sendable {
     private struct State: ~Copyable {
         var head: [UInt8] = []
@@ -41,19 +41,19 @@ final class SnapshotFile: Sendable {
                 guard !state.head.starts(with: "SQLite format 3".utf8) else {
                     throw Failure("this is a database file, not a stream of `patina backup -`: save it uncompressed and give its path")
                 }
-                guard let header = SnapshotHeader(state.head) else { throw BackupError.damaged(reason: "it does not begin as one") }
+                guard let header = SnapshotHeader(state.head) else { throw BackupError.damaged(reason: "it has no valid header") }
                 state.sink = try SnapshotSink(byteCount: header.byteCount, fingerprint: header.fingerprint, file: path)
             }
             if !rest.isEmpty { try state.sink?.append(Array(rest)) }
         }
     }
 
-    /// Checks that all of it has come unharmed, and returns its bytes.
+    /// Verifies the length and checksum of the stream, and returns its size in bytes.
     @discardableResult
     func finish(as name: String? = nil) throws -> Int64 {
         try state.withLock { state in
             guard let sink = state.sink, let header = SnapshotHeader(state.head) else {
-                throw BackupError.damaged(reason: "only \(state.head.count) bytes came")
+                throw BackupError.damaged(reason: "only \(state.head.count) bytes were received")
             }
             if let name { try sink.save(as: name) } else { try sink.checkWhole() }
             return header.byteCount
@@ -62,7 +62,7 @@ final class SnapshotFile: Sendable {
 }
 
 extension SnapshotFile {
-    /// True when a file begins as a stream does, compressed or not, and not as a database.
+    /// Whether a file contains a backup stream, compressed or not, rather than a database.
     static func isStream(_ path: String) -> Bool {
         if SnapshotHeader.begins(path) { return true }
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -71,7 +71,7 @@ extension SnapshotFile {
         return (try? piece(of: descriptor)).map(StreamDecompressor.recognizes) ?? false
     }
 
-    /// Takes a whole stream, compressed or not, from a file or a pipe.
+    /// Reads a whole stream, compressed or not, from a file or a pipe.
     func takeAll(from descriptor: Int32) throws {
         var piece = try Self.piece(of: descriptor)
         let decompressor = StreamDecompressor.recognizes(piece) ? StreamDecompressor() : nil
@@ -90,7 +90,7 @@ extension SnapshotFile {
         if decompressor?.isWhole == false { throw BackupError.damaged(reason: "its end is missing") }
     }
 
-    /// Fewer than `SnapshotSource.pieceBytes` at the end only.
+    /// Reads `SnapshotSource.pieceBytes` bytes, or fewer at the end of the input.
     private static func piece(of descriptor: Int32) throws -> [UInt8] {
         try [UInt8](unsafeUninitializedCapacity: SnapshotSource.pieceBytes) { buffer, filled in
             while filled < SnapshotSource.pieceBytes {

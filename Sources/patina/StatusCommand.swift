@@ -4,34 +4,34 @@ import PatinaJSON
 
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Says how the cluster is: which host is down or behind, by how much, since when, and what to do.",
+        commandName: "status", abstract: "Show the health of the cluster: hosts, replication lag and problems.",
         discussion: """
-            First comes what needs attention at any host, the most urgent first. Then the hosts; more than 30 are summed up by region. \
-            A * marks this host, "since" is for how long a host has had its state, "behind" for how long it has lacked what others have, \
-            "disk" the room that its database has left.
+            The output starts with the health problems of all hosts, the most urgent first. A table of hosts follows, summarised by \
+            region if there are more than 30. A * marks this host. "since" is the age of a host's state, "behind" is its replication lag, \
+            and "disk" is the free space for its database.
 
-            The text is for people, and may change. --json prints what GET /v1/cluster answers, with tables, subscriptions, audits and \
-            certificates: docs/guides/cluster-status.md.
+            The text format may change. --json prints the response of GET /v1/cluster, which includes tables, subscriptions, audits and \
+            certificates. See docs/guides/cluster-status.md.
 
-            Asks the agent on its admin socket, so it must run on this host. Any host knows of all.
+            The command uses the admin socket, so it must run on an agent's host. Every agent knows the state of all hosts.
 
-            Exit codes: 0 the agent has answered; 1 it has not. With --check also 3 when something needs attention, and 4 when a host \
-            is down or cut off.
+            Exit codes: 0 the agent responded; 1 it did not. With --check, also 3 if something needs attention, and 4 if a host is down \
+            or unreachable.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var format: FormatOptions
 
-    @Flag(help: "Show every host with all its problems, however many there are.")
+    @Flag(help: "Show all hosts and all their problems.")
     var all = false
 
-    @Flag(help: "Tell by the exit code whether all is well.")
+    @Flag(help: "Report the cluster's health in the exit code.")
     var check = false
 
     func run() async throws {
         let answer = try await ask()
         guard let overview = answer.documents.first else {
-            let reason = answer.refusal ?? "the agent gave no answer"
+            let reason = answer.refusal ?? "the agent sent an empty response"
             let isOlder = reason.contains("no known command") || reason.contains("unknown variant")
             throw Failure(isOlder ? "the agent is of an earlier build: restart it, or ask `patina cluster members`" : reason)
         }
@@ -45,12 +45,12 @@ struct StatusCommand: ParsableCommand {
         if check, let health = overview["health"]?.string, health != "ok" { throw ExitCode(health == "critical" ? 4 : 3) }
     }
 
-    /// After so long without an answer the command says what it waits for.
+    /// After this time without a response, the command prints what it is waiting for.
     private static let quietTime = Duration.seconds(3)
 
     private func ask() async throws -> AdminAnswer {
         let socket = try global.adminSocket()
-        // A socket that is named may be another agent's than the configuration's.
+        // An explicit socket may belong to another agent than the configuration does.
         let database = global.adminPath == nil ? (try? global.configuration())?.database.path : global.dbPath
         let notice = Task {
             try await Task.sleep(for: Self.quietTime)
@@ -64,12 +64,12 @@ struct StatusCommand: ParsableCommand {
             if let stop = holder.stop { throw Failure("\(error); \(stop)") }
             guard AdminClient(path: socket).hasNoListener else { throw error }
             throw Failure(
-                "\(error). But process \(holder.process) has its database: an agent that is starting or ending, or a restore. "
-                    + "Ask again in a moment; the agent's log says what it does")
+                "\(error). Process \(holder.process) has its database open: the agent is starting or stopping, or a restore is "
+                    + "running. Try again in a moment, or check the agent's log")
         }
     }
 }
 
 extension DatabaseHolder {
-    fileprivate var stop: String? { isStopped ? "process \(process) is stopped, and `kill -CONT \(process)` lets it go on" : nil }
+    fileprivate var stop: String? { isStopped ? "process \(process) is stopped; resume it with `kill -CONT \(process)`" : nil }
 }

@@ -8,31 +8,32 @@ import PatinaSim
 struct SimSwarm: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "swarm",
-        abstract: "Runs a scenario with many seeds, each with values of its own, on all cores.",
+        abstract: "Run a scenario with many seeds in parallel, each with random settings and faults.",
         discussion: """
-            What is varied stands in the scenario's [swarm] section. Stops at the first failure unless told otherwise; each failure has \
-            one line that reproduces it. Shards of one swarm may run on different machines; sim merge joins their reports.
+            The scenario's [swarm] section defines what is randomised. By default the command stops at the first failure. It prints a \
+            command that reproduces each failure. Shards of one swarm can run on different machines; sim merge combines their reports.
 
-            Exit codes: 0 every seed holds and everything that must happen sometimes did; 1 otherwise; 2 the scenario could not be judged.
+            Exit codes: 0 all seeds passed, and every coverage check was met by some seed; 1 otherwise; 2 the scenario could not be \
+            evaluated.
             """)
 
     @OptionGroup var scenario: ScenarioOptions
 
     @Option(
         help: ArgumentHelp(
-            "How many seeds, over all shards. (default: those of the range in run.seeds, and 100 without one)", valueName: "number"))
+            "The total number of seeds over all shards. (default: the range in run.seeds, or 100)", valueName: "number"))
     var seeds: UInt64?
 
     @Option(help: ArgumentHelp("The first seed. (default: the first of run.seeds)", valueName: "number"))
     var from: UInt64?
 
-    @Option(help: ArgumentHelp("Processes at the same time. (default: one for each core)", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of parallel processes. (default: one per core)", valueName: "number"))
     var jobs: Int?
 
-    @Option(help: ArgumentHelp("Run one part of the swarm only, such as 1/8 for the first of eight.", valueName: "i/n"))
+    @Option(help: ArgumentHelp("Run only one shard of the swarm, such as 1/8 for the first of eight.", valueName: "i/n"))
     var shard = Shard.whole
 
-    @Flag(help: "Go on after a failure.")
+    @Flag(help: "Continue after a failure.")
     var keepGoing = false
 
     @Flag(help: "Prefer draws near those that reached new states. Failures are written to --out, or to a folder in runs.")
@@ -40,7 +41,7 @@ struct SimSwarm: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Give all nodes a mistake, to see how soon the swarm finds it; \"patina sim mutants\" lists them.", valueName: "name"))
+            "Inject a known bug into all nodes, to test the swarm. \"patina sim mutants\" lists the bugs.", valueName: "name"))
     var mutant: String?
 
     @OptionGroup var format: FormatOptions
@@ -104,8 +105,8 @@ extension Shard {
 
 struct SimMerge: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "merge", abstract: "Joins the reports of a swarm's shards.",
-        discussion: "Takes the swarm.json files that sim swarm --out wrote, or what it printed with --json. Exit codes as for sim swarm.")
+        commandName: "merge", abstract: "Combine the reports of a swarm's shards.",
+        discussion: "The command reads the swarm.json files from sim swarm --out, or the output of --json. The exit codes are those of sim swarm.")
 
     @Argument(help: ArgumentHelp("Reports of shards.", valueName: "report"))
     var reports: [String]
@@ -123,7 +124,7 @@ struct SimMerge: ParsableCommand {
     }
 }
 
-/// Progress on standard error: on a terminal one line that is written over, elsewhere a line now and then.
+/// Shows progress on standard error: one line that is overwritten on a terminal, and otherwise a new line every ten seconds.
 final class Ticker {
     private let isTerminal = isatty(STDERR_FILENO) == 1
     private var last = ContinuousClock.now - .seconds(60)
@@ -136,9 +137,9 @@ final class Ticker {
     }
 }
 
-/// A swarm for people.
+/// Formats the progress and the report of a swarm for the terminal.
 enum SwarmSummary {
-    /// Failures that are printed.
+    /// The maximum number of failures to print.
     private static let failuresShown = 20
 
     static func line(_ progress: SwarmCommand.Progress) -> String {
@@ -156,7 +157,7 @@ enum SwarmSummary {
             }
         }
         guard report.valid, report.isCovered else { throw ExitCode(1) }
-        if report.runs > 0, report.runsUnjudged == report.runs { throw Failure("no check could be judged with any seed", code: 2) }
+        if report.runs > 0, report.runsUnjudged == report.runs { throw Failure("no check could be evaluated with any seed", code: 2) }
     }
 
     private static func lines(_ report: SwarmReport) -> [String] {
@@ -170,12 +171,12 @@ enum SwarmSummary {
             lines += table.lines() + [""]
         }
         if !report.chaos.isEmpty {
-            var table = TextTable(columns: [("chaos point", .left), ("on in seeds", .right), ("struck in", .right), ("strikes", .right)])
+            var table = TextTable(columns: [("chaos point", .left), ("enabled in seeds", .right), ("fired in seeds", .right), ("strikes", .right)])
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
         }
         for each in report.unjudged {
-            lines.append("\(each.seeds) of \(report.runs) seeds say nothing of \(each.check); seed \(each.seed): \(each.detail)")
+            lines.append("\(each.seeds) of \(report.runs) seeds did not evaluate \(each.check); seed \(each.seed): \(each.detail)")
         }
         for failure in report.failures.prefix(failuresShown) {
             for check in failure.checks { lines.append("seed \(failure.seed): \(check.name): \(check.detail)") }

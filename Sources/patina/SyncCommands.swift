@@ -5,16 +5,16 @@ import PatinaProtocol
 
 struct SyncCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sync", abstract: "Which versions the agent on this host has, and which it lacks.",
+        commandName: "sync", abstract: "Inspect the anti-entropy state of the local agent.",
         subcommands: [SyncGenerateCommand.self, SyncCheckCommand.self, SyncReconcileCommand.self, SyncBufferedCommand.self])
 }
 
 struct SyncGenerateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "generate", abstract: "Prints for each actor the highest version that is known, and those that are missing.",
+        commandName: "generate", abstract: "Print the highest known version and the missing versions of each actor.",
         discussion: """
-            One JSON object: "heads" has the highest versions, "need" the gaps below them, "partial_need" the versions of which a part is \
-            here. Tables and CSV have a row for each actor.
+            The output is a JSON object. "heads" has the highest versions, "need" the gaps below them, and "partial_need" the partially \
+            received versions. The table and CSV formats have one row per actor.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -22,7 +22,7 @@ struct SyncGenerateCommand: ParsableCommand {
 
     func run() async throws {
         let answer = try await AdminAnswer(to: .syncState, global, dialect: format.dialect)
-        try answer.print(format, headline: "generating sync...", empty: "nobody has written yet") { Self.listing(of: $0.first ?? .null) }
+        try answer.print(format, headline: "generating sync...", empty: "no actor has written yet") { Self.listing(of: $0.first ?? .null) }
     }
 
     private static func listing(of state: JSONValue) -> Listing {
@@ -42,8 +42,8 @@ struct SyncGenerateCommand: ParsableCommand {
 struct SyncCheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check-bookie-consistency",
-        abstract: "Says whether the agent and its database agree about the versions that are here.",
-        discussion: "Exit codes: 0 they agree; 1 they do not, or no agent answers.")
+        abstract: "Check that the agent's in-memory version state matches its database.",
+        discussion: "Exit codes: 0 they match; 1 they differ, or the agent is unreachable.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var format: FormatOptions
@@ -56,8 +56,8 @@ struct SyncCheckCommand: ParsableCommand {
 
 struct SyncReconcileCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reconcile-gaps", abstract: "Has the agent take over what its database says of the versions that are here.",
-        discussion: "For an agent of which `patina sync check-bookie-consistency` complains. Others keep their gaps in order by themselves."
+        commandName: "reconcile-gaps", abstract: "Reload the agent's version state from its database.",
+        discussion: "Use this only if `patina sync check-bookie-consistency` fails. Agents normally track their gaps automatically."
     )
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -67,10 +67,10 @@ struct SyncReconcileCommand: ParsableCommand {
 
 struct SyncBufferedCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "process-buffered-changes", abstract: "Has the agent apply a version of which all parts are here.",
+        commandName: "process-buffered-changes", abstract: "Apply a buffered version whose chunks have all arrived.",
         discussion: """
-            For scripts that were written for Corrosion: an agent applies a version by itself as soon as it can. `patina db waiting` says \
-            why one waits.
+            This command exists for scripts that were written for Corrosion. The agent applies each version automatically as soon as it \
+            can. `patina db waiting` shows why a version is deferred.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -86,15 +86,15 @@ struct SyncBufferedCommand: ParsableCommand {
 
 struct ActorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "actor", abstract: "What the agent on this host has of one writer.", subcommands: [ActorVersionCommand.self])
+        commandName: "actor", abstract: "Inspect the versions of one actor (writer).", subcommands: [ActorVersionCommand.self])
 }
 
 struct ActorVersionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "version", abstract: "Prints what is here of one version.",
+        commandName: "version", abstract: "Show the local state of one version.",
         discussion: """
-            As JSON: "current" for a version that is whole, "partial" with the parts that have come, a text for one of which nothing is \
-            left, and null for one that is missing. Fails for an actor that the agent has never heard of.
+            The JSON output is "current" for a complete version, "partial" with the received ranges, a string for a version that is fully \
+            overwritten, and null for a missing one. The command fails if the actor is unknown.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -103,7 +103,7 @@ struct ActorVersionCommand: ParsableCommand {
 
     func run() async throws {
         let answer = try await AdminAnswer(to: .actorVersion(actor: named.actorId, version: named.number), global, dialect: format.dialect)
-        try answer.print(format, empty: "this version is not here") { documents in
+        try answer.print(format, empty: "the agent does not have this version") { documents in
             var listing = Listing(fields: documents.first ?? .null)
             if documents == [.null] { listing.rows = [] }
             return listing
@@ -111,11 +111,11 @@ struct ActorVersionCommand: ParsableCommand {
     }
 }
 
-/// One version of one actor.
+/// The arguments that identify one version: an actor ID and a version number.
 struct VersionArguments: ParsableArguments {
-    @Argument(help: "Who wrote it: a UUID, as `patina sync generate` prints them.")
+    @Argument(help: "The actor ID, a UUID as printed by `patina sync generate`.")
     var actorId: ActorID
 
-    @Argument(help: ArgumentHelp("Its number.", valueName: "version"))
+    @Argument(help: ArgumentHelp("The version number.", valueName: "version"))
     var number: UInt64
 }

@@ -4,28 +4,28 @@ import PatinaIO
 
 struct TLS: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "tls", abstract: "Makes the certificates that agents know each other by.",
+        commandName: "tls", abstract: "Generate a CA and certificates for mutual TLS.",
         discussion: """
-            One authority for the cluster, then for each host a server certificate and a client certificate that it signs; who has \
-            one of these may join. Programs that call the HTTP API get one that opens nothing else (api-client). All files are PEM \
-            and are written to the working directory, or to --out; private keys are readable by their owner only. `patina init` sets \
-            up whole hosts, their certificates included.
+            A cluster needs one CA, and a server certificate and a client certificate for each host. Anyone who has a host's certificate \
+            and key can join the cluster. Applications that call the HTTP API get an api-client certificate, which is not valid for \
+            gossip. The commands write PEM files to the working directory or to --out; private keys are readable only by their owner. \
+            `patina init` generates the certificates for you.
 
-            Called as corrosion, these commands do as Corrosion's: they replace files that exist, and new keys are readable by everybody \
-            whom the umask allows.
+            When called as corrosion, these commands behave like Corrosion's: they overwrite existing files, and the umask decides who \
+            can read new keys.
             """,
         subcommands: [TLSAuthority.self, TLSServer.self, TLSClient.self, TLSProgram.self])
 }
 
 struct TLSAuthority: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ca", abstract: "The authority that signs the certificates of a cluster.", subcommands: [TLSAuthorityGenerate.self])
+        commandName: "ca", abstract: "Generate the cluster's certificate authority (CA).", subcommands: [TLSAuthorityGenerate.self])
 }
 
 struct TLSAuthorityGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "generate", abstract: "Writes ca_cert.pem and ca_key.pem: a new authority, valid for five years.",
-        discussion: "Keep ca_key.pem off the hosts of the cluster: whoever has it can join.")
+        commandName: "generate", abstract: "Write ca_cert.pem and ca_key.pem for a new CA, valid for five years.",
+        discussion: "Do not keep ca_key.pem on the cluster's hosts: anyone who has it can join.")
 
     @OptionGroup var files: CertificateFileOptions
 
@@ -39,15 +39,15 @@ struct TLSAuthorityGenerate: ParsableCommand {
 
 struct TLSServer: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "server", abstract: "Certificates that agents show to those who call them.", subcommands: [TLSServerGenerate.self])
+        commandName: "server", abstract: "Generate server certificates for gossip mTLS and HTTPS.", subcommands: [TLSServerGenerate.self])
 }
 
 struct TLSServerGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "generate", abstract: "Writes server_cert.pem and server_key.pem: the server's side of one agent, valid for a year.",
+        commandName: "generate", abstract: "Write server_cert.pem and server_key.pem for one agent, valid for a year.",
         discussion: """
-            Name the address that other agents reach this one at; they refuse a certificate that is made for another. For HTTPS add the \
-            other addresses and the DNS names by which programs call it.
+            Pass the address at which other agents reach this one; they reject a certificate for any other address. For HTTPS, add the \
+            addresses and DNS names that clients use.
             """)
 
     @Argument(help: ArgumentHelp("The IP address of the agent.", valueName: "ip"))
@@ -60,10 +60,10 @@ struct TLSServerGenerate: ParsableCommand {
     private var hosts: [String] { [address] + further.names }
 
     func validate() throws {
-        // One word alone is more likely a mistake than the only name of a server.
+        // A single word is more likely a typing error than a server's only name.
         let isMeant = hosts.contains { $0.contains(".") || $0.contains(":") || $0 == "localhost" }
         guard isMeant, (try? Certificates.check(hosts: [address])) != nil else {
-            throw ValidationError("'\(address)' is no IP address, such as 10.0.0.1 or 2001:db8::1.")
+            throw ValidationError("'\(address)' is not an IP address, such as 10.0.0.1 or 2001:db8::1.")
         }
         do throws(CertificateError) { try Certificates.check(hosts: hosts) } catch { throw ValidationError("\(error).") }
     }
@@ -79,18 +79,18 @@ struct TLSServerGenerate: ParsableCommand {
 }
 
 struct FurtherNames: ParsableArguments {
-    @Argument(help: ArgumentHelp("Behind it, any further IP addresses and DNS names that the certificate is for.", valueName: "name"))
+    @Argument(help: ArgumentHelp("Additional IP addresses and DNS names for the certificate.", valueName: "name"))
     var names: [String] = []
 }
 
 struct TLSClient: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "client", abstract: "Certificates that agents show to those whom they call.", subcommands: [TLSClientGenerate.self])
+        commandName: "client", abstract: "Generate client certificates for gossip mTLS.", subcommands: [TLSClientGenerate.self])
 }
 
 struct TLSClientGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "generate", abstract: "Writes client_cert.pem and client_key.pem: the client's side of one agent, valid for a year.")
+        commandName: "generate", abstract: "Write client_cert.pem and client_key.pem for one agent, valid for a year.")
 
     @OptionGroup var authority: AuthorityOptions
     @OptionGroup var files: CertificateFileOptions
@@ -98,7 +98,7 @@ struct TLSClientGenerate: ParsableCommand {
     func run() throws {
         let (certificate, key) = try files.generate(
             .client(by: authority.pair(of: "client")), Certificates.clientCertificateFile, Certificates.clientKeyFile)
-        // Corrosion names a file here that it does not write.
+        // Corrosion prints a file name here that differs from the file it writes.
         CommandLog.tls.say(
             "Wrote client certificate to \(files.out == nil ? "./client-cert.pem" : certificate)", "Wrote client key to \(key)",
             otherwise: "wrote \(certificate) and \(key)")
@@ -107,40 +107,40 @@ struct TLSClientGenerate: ParsableCommand {
 
 struct TLSProgram: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "api-client", abstract: "Certificates that programs show to the HTTP API (verify_client under [api.tls]).",
+        commandName: "api-client", abstract: "Generate client certificates for the HTTP API (api.tls.verify_client).",
         subcommands: [TLSProgramGenerate.self])
 }
 
 struct TLSProgramGenerate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "generate",
-        abstract: "Writes api_client_cert.pem and api_client_key.pem: for a program that calls the HTTP API, valid for a year.",
-        discussion: "Agents do not take who shows it for one of them, unlike those who show what `patina tls client generate` makes.")
+        abstract: "Write api_client_cert.pem and api_client_key.pem for an application, valid for a year.",
+        discussion: "Unlike a certificate from `patina tls client generate`, this one cannot be used to join the cluster.")
 
     @OptionGroup var authority: AuthorityOptions
     @OptionGroup var files: CertificateFileOptions
 
     func run() throws {
-        // Corrosion has no such command, so no script expects its habits.
+        // Corrosion has no such command, so no script depends on its behaviour here.
         let (certificate, key) = try files.generate(
             .program(by: authority.pair), Certificates.programCertificateFile, Certificates.programKeyFile, dialect: .patina)
         Output.error("wrote \(certificate) and \(key)")
     }
 }
 
-/// Where the authority is that signs.
+/// The options that locate the signing CA's certificate and key.
 struct AuthorityOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The authority's private key." + usually(Certificates.authorityKeyFile), valueName: "path"))
+    @Option(help: ArgumentHelp("The CA's private key." + usually(Certificates.authorityKeyFile), valueName: "path"))
     var caKey: String?
 
-    @Option(help: ArgumentHelp("The authority's certificate." + usually(Certificates.authorityCertificateFile), valueName: "path"))
+    @Option(help: ArgumentHelp("The CA's certificate." + usually(Certificates.authorityCertificateFile), valueName: "path"))
     var caCert: String?
 
     var pair: AgentConfiguration.KeyPair {
         .init(certificate: caCert ?? Certificates.authorityCertificateFile, key: caKey ?? Certificates.authorityKeyFile)
     }
 
-    /// For a command that Corrosion has as well, where both options must be given.
+    /// For commands that Corrosion also has: when called as `corrosion`, both options are required.
     func pair(of command: String, arguments: String = "") throws -> AgentConfiguration.KeyPair {
         let options = [(caKey, "--ca-key <CA_KEY>"), (caCert, "--ca-cert <CA_CERT>")]
         let missing = options.filter { $0.0 == nil }.map { "  \($0.1)\n" }
@@ -160,7 +160,7 @@ struct AuthorityOptions: ParsableArguments {
 }
 
 struct FolderOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The folder to write into, in place of the working one; made when it is missing.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The output folder, created if missing. (default: the working directory)", valueName: "folder"))
     var out: String?
 
     func validate() throws {
@@ -168,16 +168,16 @@ struct FolderOption: ParsableArguments {
     }
 }
 
-/// Where a certificate and its key go.
+/// The options that decide where a new certificate and its key are written.
 struct CertificateFileOptions: ParsableArguments {
     @OptionGroup(isInUsage: false) var place: FolderOption
 
-    @Flag(help: "Replace files that exist. Without it they are left alone, and the command fails.")
+    @Flag(help: "Overwrite existing files instead of failing.")
     var force = false
 
     var out: String? { place.out }
 
-    /// Makes both under these names, and returns their paths.
+    /// Generates a certificate and a key with these file names, and returns their paths.
     func generate(
         _ holder: Certificates.Holder, _ certificate: String, _ key: String, dialect: Dialect = .current
     ) throws -> (certificate: String, key: String) {

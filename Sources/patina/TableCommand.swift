@@ -5,26 +5,28 @@ import PatinaJSON
 
 struct TableCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "table", abstract: "Stops the spread of a table's changes in the whole cluster, and lets it go on.",
-        discussion: "Asks the agent on its admin socket, so it must run on this host. Any host will do. docs/guides/pause-a-table.md says more.",
+        commandName: "table", abstract: "Pause or resume the replication of a table.",
+        discussion: "These commands affect the whole cluster. They use the admin socket, so run them on any agent's host. See "
+            + "docs/guides/pause-a-table.md.",
         subcommands: [TablePauseCommand.self, TableResumeCommand.self, TableListCommand.self])
 }
 
 struct TablePauseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "pause", abstract: "Keeps all nodes from merging what others write to a table, until it is resumed.",
+        commandName: "pause", abstract: "Stop all nodes from applying remote changes to a table.",
         discussion: """
-            Other tables go on, and every node can still read and write this one: mend or delete a bad row where it was written, then \
-            resume. What a node has merged already stays. The pause outlasts restarts, and nothing is lost by it.
+            Other tables keep replicating, and every node can still read and write this one. Fix or delete a bad row on the node that \
+            wrote it, and then resume. Changes that a node has already applied remain. The pause survives restarts and loses no data.
 
-            Names the members that have not confirmed it, that are down, or whose build cannot pause tables. Run it again to ask again.
+            The command lists the members that have not confirmed the pause, are down, or run a release that cannot pause tables. Run it \
+            again to check again.
 
-            Exit codes: 0 all members that are up obey; 1 some may not, and the table is paused all the same; or the name was refused, or \
-            no agent answers.
+            Exit codes: 0 all live members confirmed; 1 some did not (the table is still paused), the table name was rejected, or the \
+            agent is unreachable.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the switch") var options: TableSwitchOptions
+    @OptionGroup(title: "Confirmation options") var options: TableSwitchOptions
 
     @Argument(help: ArgumentHelp("A replicated table.", valueName: "name"))
     var name: String
@@ -34,17 +36,17 @@ struct TablePauseCommand: ParsableCommand {
 
 struct TableResumeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "Lets a paused table go on at all nodes.",
+        commandName: "resume", abstract: "Resume the replication of a paused table on all nodes.",
         discussion: """
-            Within a few seconds each node merges what has waited, in one transaction: values that were overwritten meanwhile are not \
-            shown. Ends the pauses that this host has heard of, wherever they were thrown.
+            Within a few seconds, each node applies the deferred changes in one transaction, so values that were overwritten during the \
+            pause never appear. The command cancels every pause of the table that this host knows of, whichever host issued it.
 
-            Exit codes: 0 all members that are up and can pause have heard of it, or the table is not paused here; 1 some have not \
-            confirmed it, and the table is resumed all the same; or the name was refused, or no agent answers.
+            Exit codes: 0 all live members that support pausing confirmed, or the table is not paused here; 1 some did not confirm (the \
+            table is still resumed), the table name was rejected, or the agent is unreachable.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the switch") var options: TableSwitchOptions
+    @OptionGroup(title: "Confirmation options") var options: TableSwitchOptions
 
     @Argument(help: ArgumentHelp("A paused table.", valueName: "name"))
     var name: String
@@ -54,7 +56,7 @@ struct TableResumeCommand: ParsableCommand {
 
 struct TableListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Prints the replicated tables: which are paused, since when, by which host, and what waits here.")
+        commandName: "list", abstract: "List the replicated tables with their pause state and deferred changes.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -80,7 +82,7 @@ struct TableListCommand: ParsableCommand {
 }
 
 struct TableSwitchOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long to wait for other members to confirm it, 0 to 50.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long to wait for the other members to confirm, from 0 to 50 seconds.", valueName: "seconds"))
     var wait = TableOrder.usualWait
 
     @OptionGroup var format: FormatOptions
@@ -92,7 +94,7 @@ struct TableSwitchOptions: ParsableArguments {
         }
     }
 
-    /// Prints what has come of it, and fails where a member that is up may not do as it was told.
+    /// Prints the result, and fails if a live member may not have applied the command.
     fileprivate func tell(_ answer: JSONValue) throws {
         let isPaused = answer["paused"] == .boolean(true)
         let table = answer["table"]?.string ?? ""
@@ -104,9 +106,9 @@ struct TableSwitchOptions: ParsableArguments {
             let others = all == 0 ? "; no other member is known" : " and at \(confirmed) of \(all) other members"
             Output.line("\(table) is \(isPaused ? "paused" : "resumed") here\(others)")
             for (key, words) in [
-                ("unconfirmed", "has not confirmed it within \(wait) s, and obeys once it hears of it"),
-                ("down", "is down, and hears of it when it is back"),
-                ("unable", "runs a build that cannot pause tables, and merges all that comes"),
+                ("unconfirmed", "has not confirmed it within \(wait) s; it applies the change when it receives it"),
+                ("down", "is down; it receives the change when it returns"),
+                ("unable", "runs a build that cannot pause tables, so it keeps applying all changes"),
             ] {
                 for member in members(key) {
                     let host = member["host"]?.string.map { " (\(VisibleText.shown($0)))" } ?? ""
@@ -122,11 +124,11 @@ struct TableSwitchOptions: ParsableArguments {
 extension GlobalOptions {
     fileprivate func ask(_ order: TableOrder) async throws -> JSONValue { try await document(for: .table(order)) }
 
-    /// The one document with which the agent answers a command.
+    /// Sends a command whose response is a single JSON document.
     func document(for command: AdminCommand) async throws -> JSONValue {
         do {
             guard let answer = try await AdminClient(path: adminSocket()).send(command).first else {
-                throw Failure("the agent gave no answer")
+                throw Failure("the agent sent an empty response")
             }
             return answer
         } catch let failure as AdminClient.Failure {

@@ -9,32 +9,31 @@ import PatinaTemplates
 struct TemplateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "template",
-        abstract: "Renders files from templates, and again whenever the data they show changes.",
+        abstract: "Render files from templates, and update them when the data changes.",
         discussion: """
-            Each template is SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND. The destination is replaced at once and keeps its mode, \
-            owner and access lists. The command runs after each change of it, without a shell; when it fails it is tried again. What a \
-            template can do is in docs/guides/templates.md.
+            Each template is SOURCE:DESTINATION or SOURCE:DESTINATION:COMMAND. The destination is replaced atomically and keeps its mode, \
+            owner and ACLs. COMMAND runs without a shell after each change, and is retried if it fails. See docs/guides/templates.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
-    @OptionGroup(title: "Options of the token", isInUsage: false) var shown: ShownTokenOptions
+    @OptionGroup(title: "Authentication options", isInUsage: false) var shown: ShownTokenOptions
 
-    @Argument(help: ArgumentHelp("What to render, where to, and what to run then.", valueName: "template"))
+    @Argument(help: ArgumentHelp("SOURCE:DESTINATION, optionally followed by :COMMAND.", valueName: "template"))
     var templates: [String] = []
 
-    @Flag(name: [.short, .long], help: "Render each template once and exit: with 1 when one of them failed.")
+    @Flag(name: [.short, .long], help: "Render each template once and exit, with code 1 if any failed.")
     var once = false
 
-    @Flag(help: "Only read the templates and say what is wrong with them. Needs no agent, and no DESTINATION.")
+    @Flag(help: "Only check the templates for errors. This needs no agent and no DESTINATION.")
     var check = false
 
-    @Flag(help: "Show what would change in the destinations, and write nothing.")
+    @Flag(help: "Show the changes to the destinations without writing them.")
     var dryRun = false
 
     @Option(
         name: .customLong("limit"),
         help: ArgumentHelp(
-            "What a template may cost, such as operations=1000000; 0: no limit. May be repeated. Names: "
+            "Set a resource limit, such as operations=1000000, or 0 for none. May be repeated. Names: "
                 + "\(ScriptLimits.names.joined(separator: ", ")).",
             valueName: "name=number"))
     var limits: [String] = []
@@ -52,14 +51,14 @@ struct TemplateCommand: ParsableCommand {
         if check { return try each(rules) { rule throws(TemplateFault) in try rule.check() } }
         for sentence in TemplateRule.sharedDestinations(of: rules) { Output.error("warning: \(sentence)") }
         let client = try global.client(shown)
-        // Whoever reads from a destination may end.
+        // A destination may be a pipe whose reader exits.
         signal(SIGPIPE, SIG_IGN)
         let print = { (line: String) in Output.line(line) }
         for rule in rules where !dryRun && Files.exists(rule.source) && !Files.isDirectory(rule.source) {
             CommandLog.template.write(.info, "Watching and rendering \(Self.resolved(rule.source)) to \(rule.destination)")
         }
         if once {
-            // Corrosion does not look at how the command ended, so units render first and have it reload a program that is yet to start.
+            // Corrosion ignores the command's exit status. Some units rely on that, and reload a service that has not started yet.
             let mayFail = Dialect.current == .corrosion
             return try each(rules) { rule throws(TemplateFault) in try rule.renderOnce(client, commandMayFail: mayFail, print: print) }
         }
@@ -99,7 +98,7 @@ struct TemplateCommand: ParsableCommand {
                 let parts = limit.split(separator: "=", maxSplits: 1)
                 guard parts.count == 2, let number = Int(parts[1]), number >= 0, rule.limits.set(String(parts[0]), to: number) else {
                     throw ValidationError(
-                        "'\(limit)' is no limit: write NAME=NUMBER with one of \(ScriptLimits.names.joined(separator: ", ")).")
+                        "'\(limit)' is not a limit: use NAME=NUMBER with one of \(ScriptLimits.names.joined(separator: ", ")).")
                 }
             }
             return rule
@@ -108,7 +107,7 @@ struct TemplateCommand: ParsableCommand {
         }
     }
 
-    /// One template that fails keeps no other from being done.
+    /// Runs `body` for every template, even if some fail.
     private func each(_ rules: [TemplateRule], _ body: (TemplateRule) throws(TemplateFault) -> [String]) throws {
         var failures = 0
         for rule in rules {

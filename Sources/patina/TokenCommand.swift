@@ -5,41 +5,41 @@ import PatinaJSON
 
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Makes, lists and revokes named tokens, which say who may read, write and follow which tables.",
+        commandName: "token", abstract: "Create, list and revoke API tokens with per-table rights.",
         discussion: """
-            They are kept in the file that api.tokens_file names, without their secrets. The agent of this host takes a change at once. \
-            For other hosts copy the file there, and run `patina reload`. docs/guides/security.md says more.
+            The file that api.tokens_file names stores the tokens' rights and hashes, not their secrets. The local agent applies changes \
+            immediately. For other hosts, copy the file there and run `patina reload`. See docs/guides/security.md.
             """,
         subcommands: [TokenCreateCommand.self, TokenListCommand.self, TokenRevokeCommand.self])
 }
 
 struct TokenCreateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Makes a token and prints it, this once.",
+        commandName: "create", abstract: "Create a token and print it. It cannot be shown again.",
         discussion: """
-            Standard output has the token and nothing else; --json prints name, token, the rights, and in_force: whether the agent of this \
-            host has taken it. Tables are given with commas or by repeating the option; '*' is all of them, those of the future too. \
-            For example: patina token create web --read notes,users --write notes --follow notes
+            Standard output contains only the token. --json prints name, token, the rights, and in_force, which is true if the local \
+            agent has loaded the token. Separate tables with commas or repeat the option; '*' means all current and future tables. For \
+            example: patina token create web --read notes,users --write notes --follow notes
 
-            A file that is not there is made, for the agent's user alone. Exit codes: 0 the token is in the file; 1 it is not.
+            A missing tokens file is created, readable only by the agent's user. Exit codes: 0 the token was saved; 1 it was not.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("Who it is for, in a to z, digits, _ and -. Errors and the log of writes name it.", valueName: "name"))
+    @Argument(help: ArgumentHelp("The token's name, made of a to z, digits, _ and -. It appears in errors and in the write log.", valueName: "name"))
     var name: String
 
-    @Option(help: ArgumentHelp("Tables and views that it may query.", valueName: "tables"))
+    @Option(help: ArgumentHelp("Tables and views that the token may query.", valueName: "tables"))
     var read: [String] = []
 
     @Option(
-        help: ArgumentHelp("Tables into which it may insert; with --read it may change and delete their rows too.", valueName: "tables"))
+        help: ArgumentHelp("Tables that the token may insert into. With --read, it may also update and delete their rows.", valueName: "tables"))
     var write: [String] = []
 
-    @Option(help: ArgumentHelp("Tables whose changes it may follow: subscriptions, updates, the feed.", valueName: "tables"))
+    @Option(help: ArgumentHelp("Tables that the token may subscribe to, through subscriptions, updates or the change feed.", valueName: "tables"))
     var follow: [String] = []
 
-    @Flag(help: "It may see the node's status, the cluster, and the node's own tables.")
+    @Flag(help: "Allow access to the node's status, the cluster status and internal tables.")
     var administer = false
 
     @OptionGroup var place: TokenFileOptions
@@ -56,7 +56,7 @@ struct TokenCreateCommand: ParsableCommand {
     func run() async throws {
         let (file, socket) = try place.find(global)
         let token = try file.create(grant)
-        // Whatever becomes of the agent, the secret is out.
+        // Print the secret first, so that it is not lost if the agent does not respond.
         if !json { Output.line(token) }
         Output.flush()
         let outcome = await socket.map(TokenFileOptions.Agent.init)?.reload(name, isWanted: true)
@@ -64,12 +64,12 @@ struct TokenCreateCommand: ParsableCommand {
             let more = [JSONValue.Member("token", .string(token)), .init("in_force", .boolean(outcome == .inForce))]
             Output.line(JSONValue.object(grant.members + more).text)
         } else {
-            Output.error("\(name) is in \(file.path). Keep the token now: it cannot be shown again")
+            Output.error("saved \(name) in \(file.path). Store the token now: it cannot be shown again")
         }
         place.warnOfUnknownTables(in: [grant], global)
         switch outcome {
-        case .failed(let reason): Output.error("warning: the agent has not taken it yet: \(reason)")
-        case .absent: Output.error("no agent runs here; it takes the token when it starts")
+        case .failed(let reason): Output.error("warning: the agent has not loaded the token yet: \(reason)")
+        case .absent: Output.error("no agent runs here; it will load the token when it starts")
         case .inForce, nil: break
         }
     }
@@ -77,10 +77,10 @@ struct TokenCreateCommand: ParsableCommand {
 
 struct TokenListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Prints the tokens of the file with their rights, or says what is wrong with it.",
+        commandName: "list", abstract: "List the tokens with their rights, and validate the tokens file.",
         discussion: """
-            One token a line: name, read, write, follow, administer. It asks no agent, and fails for a file that an agent would refuse: \
-            so it checks one before it is copied to other hosts.
+            Each line is one token: name, read, write, follow, administer. The command needs no agent and fails if an agent would reject \
+            the file, so use it to validate a file before you copy it to other hosts.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -101,12 +101,13 @@ struct TokenListCommand: ParsableCommand {
 struct TokenRevokeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
-        abstract: "Takes a token out of the file. The agent of this host refuses it from then on, and ends its streams.",
+        abstract: "Revoke a token. The local agent rejects it immediately and closes its streams.",
         discussion: """
-            Other hosts take it until they have the file too. An agent without any token left goes on demanding one. --json prints name, \
-            and in_force: whether the agent of this host has taken the change.
+            Other hosts accept the token until they load the updated file. An agent still requires authentication after its last token is \
+            revoked. --json prints name and in_force, which is true if the local agent has loaded the change.
 
-            Exit codes: 0 it is revoked; 1 there is no such token, the file cannot be changed, or an agent runs here that still takes it.
+            Exit codes: 0 the token was revoked; 1 the token does not exist, the file cannot be changed, or the local agent still accepts \
+            the token.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -124,9 +125,9 @@ struct TokenRevokeCommand: ParsableCommand {
         try file.revoke(name)
         let outcome = await socket.map(TokenFileOptions.Agent.init)?.reload(name, isWanted: false)
         let report = JSONValue.members(("name", .string(name)), ("in_force", .boolean(outcome == .inForce)))
-        Output.line(json ? report.text : "\(name) is out of \(file.path)\(outcome == .inForce ? ", and the agent refuses it" : "")")
+        Output.line(json ? report.text : "removed \(name) from \(file.path)\(outcome == .inForce ? ", and the agent refuses it" : "")")
         switch outcome {
-        case .failed(let reason): throw Failure("the agent may still take the token: \(reason)")
+        case .failed(let reason): throw Failure("the agent may still accept the token: \(reason)")
         case .absent: Output.error("no agent runs here")
         case .inForce, nil: break
         }
@@ -134,17 +135,18 @@ struct TokenRevokeCommand: ParsableCommand {
 }
 
 struct TokenFileOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("This file, in place of api.tokens_file: no configuration is read, and no agent told.", valueName: "path"))
+    @Option(help: ArgumentHelp("Use this tokens file instead of api.tokens_file. No configuration is read and no agent is notified.", valueName: "path"))
     var file: String?
 
-    /// - Returns: with the admin socket of the agent that reads it, if that is known.
+    /// - Returns: the tokens file, and the admin socket of the agent that uses it, if known.
     fileprivate func find(_ global: GlobalOptions) throws -> (file: TokenFile, socket: String?) {
         if let file { return (TokenFile(path: file), nil) }
         let configuration = try global.configuration()
         guard let path = configuration.api.tokensFile else {
             throw Failure(
-                "\(global.configurationPath) names no file of tokens: write tokens_file = \"/etc/patina/tokens.toml\" under [api], make a "
-                    + "token, and restart the agent, which then demands one of everybody. Or name a file with --file")
+                "\(global.configurationPath) has no tokens file: add tokens_file = \"/etc/patina/tokens.toml\" under [api], "
+                    + "create a token, and restart the agent, which then requires a token from every client. Or pass a file with "
+                    + "--file")
         }
         return (TokenFile(path: path, database: configuration.database.path), configuration.admin.socketPath)
     }
@@ -162,7 +164,7 @@ struct TokenFileOptions: ParsableArguments {
 
         let socket: String
 
-        /// Has it read the file, and looks whether it has a token then.
+        /// Makes the agent reload the tokens file, and verifies that the token is then present or absent as expected.
         func reload(_ name: String, isWanted: Bool) async -> Outcome {
             switch await TokenReload.ask(at: socket) {
             case .taken(let names, _) where names.contains(name) == isWanted: .inForce
@@ -174,14 +176,14 @@ struct TokenFileOptions: ParsableArguments {
     }
 }
 
-/// The token that a command shows to the HTTP API.
+/// The options that supply the bearer token for the HTTP API.
 struct ShownTokenOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Show the agent the token in this file, in place of the configuration's.", valueName: "path"))
+    @Option(help: ArgumentHelp("Authenticate with the token in this file instead of the one in the configuration.", valueName: "path"))
     var tokenFile: String?
 
     @Option(
         help: ArgumentHelp(
-            "The same with the token itself, which others on this host can then see; they cannot in \(Environment.tokenVariable).",
+            "Authenticate with this token. Other users of the host can see arguments, so prefer \(Environment.tokenVariable).",
             valueName: "token"))
     var token: String?
 

@@ -1,8 +1,7 @@
 import PatinaClient
 import PatinaProtocol
 
-/// How long writes took to reach the other nodes, and how long a node that had been away took to agree again. One value for a
-/// simulated run and one for the live run can stand side by side.
+/// The propagation and catch-up times of one simulated or live run of `patina dev demo`.
 public struct DemonstrationTimes: Sendable {
     /// What was run: `3 agents, loopback`.
     public var subject: String
@@ -11,9 +10,9 @@ public struct DemonstrationTimes: Sendable {
     public var propagation99: Duration
     /// How many propagations the percentiles are taken from.
     public var propagationSamples: Int
-    /// From the restart of a node, or the heal of a partition, until every node knew everything.
+    /// The time from a node's restart, or the end of a partition, until all nodes had converged.
     public var catchUp: Duration
-    /// The part of it that the process took to start and to answer; nil in a simulation, where a start takes no time.
+    /// The part of `catchUp` that the process needed to start. It is nil in a simulation, where starting takes no time.
     public var start: Duration?
 
     public init(
@@ -49,8 +48,8 @@ extension Duration {
     }
 }
 
-/// The live half of `make demo`: writes at one of three agents over HTTP, reads at the others, kills one, writes on, restarts it, and
-/// waits until all three databases are equal.
+/// The live part of `patina dev demo`. It writes to one of three agents over HTTP, reads from the others, kills one, continues writing,
+/// restarts it, and waits until all three databases are equal.
 public struct Demonstration: Sendable {
     /// Writes whose propagation is timed.
     static let timedWrites = 200
@@ -58,7 +57,7 @@ public struct Demonstration: Sendable {
     static let missedWrites = 500
 
     private let cluster: DevelopmentCluster
-    /// Told what happens, a line at a time.
+    /// Receives progress messages.
     private let say: @Sendable (String) -> Void
 
     /// - Parameter cluster: at least three agents that run and see each other, with the example schema.
@@ -104,8 +103,8 @@ public struct Demonstration: Sendable {
             start: restarted.duration(to: answered))
     }
 
-    /// Writes rows one after another and times, for each reader, how long after the writer's answer the row was readable there. A row that
-    /// a reader sees even before the writer has its answer counts as zero.
+    /// Writes rows one at a time, and measures for each reader the time from the write's response until the row is readable. A row that is
+    /// readable before the response counts as zero.
     private func timePropagation(from writer: AgentClient, to readers: [AgentClient]) async throws -> [Duration] {
         let clock = ContinuousClock()
         var delays: [Duration] = []

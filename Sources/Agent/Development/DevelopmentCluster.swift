@@ -3,7 +3,7 @@ import PatinaClient
 import PatinaIO
 import Synchronization
 
-/// What a development cluster is made of.
+/// The settings of a `DevelopmentCluster`.
 public struct DevelopmentClusterConfiguration: Sendable {
     /// How many agents, 1 to 64: they share this machine.
     public var nodes: Int
@@ -25,28 +25,28 @@ public struct DevelopmentClusterConfiguration: Sendable {
     }
 }
 
-/// Agents on loopback with mutual TLS, as child processes: for trying things out, and for the demonstration.
+/// A cluster of agents with mutual TLS on loopback, for `patina dev cluster` and `patina dev demo`.
 ///
-/// Every agent is the same executable with a configuration of its own. The children watch their standard input, so that they end
-/// even when this process is killed.
+/// Each agent is a child process with its own configuration. The children exit when their standard input closes, so they stop even if this
+/// process is killed.
 public actor DevelopmentCluster {
-    /// What happens to the agents without anybody having asked for it.
+    /// An unexpected event in the cluster.
     public enum Incident: Sendable {
-        /// An agent ended by itself, or somebody else ended it. The text says how, and where its log is.
+        /// An agent exited or was killed by another process. The text gives the cause and the path of its log.
         case died(DevelopmentNode, String)
     }
 
     public nonisolated let nodes: [DevelopmentNode]
     /// The folder with everything that the cluster writes.
     public nonisolated let directory: String
-    /// Ends when the cluster is stopped.
+    /// This stream finishes when the cluster is stopped.
     public nonisolated let incidents: AsyncStream<Incident>
 
     private let layout: DevelopmentLayout
     private let executable: String
     private let report: AsyncStream<Incident>.Continuation
     private var children: [String: ChildProcess] = [:]
-    /// Agents that are being stopped or killed on purpose: their end is no incident.
+    /// The agents that are being stopped on purpose, whose exit is not an incident.
     private var expected: Set<String> = []
 
     /// Writes certificates, schema and configurations; starts nothing yet.
@@ -79,7 +79,7 @@ public actor DevelopmentCluster {
         } catch { throw DevelopmentError(error.description) }
     }
 
-    /// Kills one agent as a power failure of its process would, and waits for its end.
+    /// Kills one agent with SIGKILL and waits for it to exit.
     public func kill(_ node: DevelopmentNode) async {
         guard let child = children[node.name] else { return }
         expected.insert(node.name)
@@ -90,7 +90,7 @@ public actor DevelopmentCluster {
     /// Waits until the agent answers over HTTP; at most 20 s.
     public func waitUntilReady(_ node: DevelopmentNode) async throws {
         let client = AgentClient(address: node.api)
-        try await poll(node, every: .milliseconds(20), for: .seconds(20), until: "answers over HTTP") {
+        try await poll(node, every: .milliseconds(20), for: .seconds(20), until: "responded over HTTP") {
             (try? await client.health()) != nil
         }
     }
@@ -98,7 +98,7 @@ public actor DevelopmentCluster {
     /// Waits until the agent counts that many members alive, itself included; at most 20 s.
     public func waitUntilMembers(_ count: Int, at node: DevelopmentNode) async throws {
         let client = AgentClient(address: node.api)
-        try await poll(node, every: .milliseconds(50), for: .seconds(20), until: "sees \(count) members") {
+        try await poll(node, every: .milliseconds(50), for: .seconds(20), until: "saw \(count) members") {
             (try? await client.health())?.members == Int64(count)
         }
     }
@@ -131,11 +131,11 @@ public actor DevelopmentCluster {
             try Task.checkCancellation()
             if await condition() { return }
             if children[node.name]?.hasEnded ?? true {
-                throw DevelopmentError("\(node.name) ended before it \(what):\n\(endOfLog(node))")
+                throw DevelopmentError("\(node.name) exited before it \(what):\n\(endOfLog(node))")
             }
             guard ContinuousClock.now < deadline else {
                 throw DevelopmentError(
-                    "after \(limit.components.seconds) s it is still not so that \(node.name) \(what):\n\(endOfLog(node))")
+                    "\(limit.components.seconds) s passed before \(node.name) \(what):\n\(endOfLog(node))")
             }
             try await Task.sleep(for: pause)
         }

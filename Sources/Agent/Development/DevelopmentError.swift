@@ -1,4 +1,4 @@
-/// Something that a development cluster could not do, as a sentence for its user.
+/// A failure of a development cluster, with a message for the user.
 public struct DevelopmentError: Error, CustomStringConvertible, Sendable {
     public let description: String
 

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaTOML
 
-/// Where one node of a development cluster keeps its files, and where it listens.
+/// The name, files and addresses of one agent in a development cluster.
 public struct DevelopmentNode: Hashable, Sendable {
     /// `node-1`, `node-2`, …
     public let name: String
@@ -18,10 +18,10 @@ public struct DevelopmentNode: Hashable, Sendable {
     public var log: String { directory + "/agent.log" }
 }
 
-/// The files of a development cluster: certificates, schema, and one configuration a node.
+/// Creates the files of a development cluster: certificates, the schema and one configuration per node.
 struct DevelopmentLayout: Sendable {
     let root: String
-    /// True when the folder was made for this run and goes with it.
+    /// Whether the folder was created for this run and is deleted afterwards.
     let isTemporary: Bool
     let nodes: [DevelopmentNode]
 
@@ -35,7 +35,7 @@ struct DevelopmentLayout: Sendable {
 
         """
 
-    /// Makes the folder, or takes over one of an earlier run: its databases and certificates stay, ports are chosen anew.
+    /// Creates the folder, or reuses the databases and the CA of an earlier run. The ports are always new.
     init(_ configuration: DevelopmentClusterConfiguration) throws {
         if let directory = configuration.directory {
             root = Self.absolute(directory)
@@ -67,7 +67,7 @@ struct DevelopmentLayout: Sendable {
         if isTemporary { try? Files.remove(root) }
     }
 
-    /// Agents run elsewhere, perhaps.
+    /// The agents may have another working directory.
     private static func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : "\(Environment.workingDirectory)/\(path)" }
 
     private func writeFiles(schema: String?) throws {
@@ -90,7 +90,7 @@ struct DevelopmentLayout: Sendable {
         }
     }
 
-    /// The authority of this cluster; one of an earlier run is kept.
+    /// Generates the cluster's CA, unless an earlier run left one.
     private func makeAuthority() throws(CertificateError) -> AgentConfiguration.KeyPair {
         let pair = AgentConfiguration.KeyPair(
             certificate: "\(root)/\(Certificates.authorityCertificateFile)", key: "\(root)/\(Certificates.authorityKeyFile)")

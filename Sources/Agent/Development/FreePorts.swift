@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Finds ports on 127.0.0.1 that nobody uses now.
+/// Finds unused ports on 127.0.0.1.
 enum FreePorts {
     struct NoneLeft: Error, CustomStringConvertible {
         var description: String { "no free port was found on 127.0.0.1" }

@@ -1,6 +1,6 @@
 /// A table for a terminal: columns as wide as their widest cell, a rule below the header. A cell of the last column may have several lines.
 public struct TextTable: Sendable {
-    /// Where the cells of a column stand.
+    /// The alignment of the cells in a column.
     public enum Alignment: Sendable { case left, right }
 
     private let header: [String]

@@ -5,6 +5,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 SWIFT ?= swift
+# `patina version` prints this. A source archive has no .git, and the commit of an enclosing repository would be wrong.
+export PATINA_COMMIT ?= $(shell [ -e .git ] && git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null)
 DEBUG := .build/debug/patina
 RELEASE := .build/release/patina
 # What `swift test` runs. That would wait for a build that is under way.

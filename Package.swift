@@ -2,6 +2,8 @@
 import PackageDescription
 
 let strict: [SwiftSetting] = [.treatAllWarnings(as: .error)]
+// The Makefile sets PATINA_COMMIT for `patina version`.
+let commit: [CSetting] = Context.environment["PATINA_COMMIT"].flatMap { $0.isEmpty ? nil : [.define("PATINA_COMMIT", to: "\"\($0)\"")] } ?? []
 
 let package = Package(
     name: "patina",
@@ -118,12 +120,14 @@ let package = Package(
             name: "PatinaLive",
             dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent"],
             path: "Sources/Live", swiftSettings: strict),
+        .target(name: "CCommit", path: "Sources/CCommit", cSettings: commit),
         .target(name: "PatinaCommandLine", dependencies: ["PatinaTOML"], path: "Sources/CommandLine", swiftSettings: strict),
         .executableTarget(
             name: "patina",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient", "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
+                "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),
 

@@ -27,22 +27,36 @@ public struct CommandConfiguration: Sendable {
     let abstract: String
     let discussion: String
     let version: String
-    let subcommands: [any ParsableCommand.Type]
+    let sections: [CommandSection]
+
+    var subcommands: [any ParsableCommand.Type] { sections.flatMap(\.subcommands) }
 
     /// - Parameters:
-    ///   - commandName: the word that calls it; for the root, the program's name.
+    ///   - commandName: the word that selects it; for the root, the program's name.
     ///   - abstract: one sentence.
-    ///   - discussion: more of them; each line is a paragraph, which the help breaks to the width of the terminal.
+    ///   - discussion: further text; each line is a paragraph, which the help wraps to the width of the terminal.
     ///   - version: what `--version` prints; only the root's counts.
-    ///   - subcommands: what it groups. A group has options, but takes no arguments.
+    ///   - subcommands: the commands that it groups. A group has options, but takes no arguments.
+    ///   - sections: more subcommands, which the help lists under titles.
     public init(
         commandName: String, abstract: String = "", discussion: String = "", version: String = "",
-        subcommands: [any ParsableCommand.Type] = []
+        subcommands: [any ParsableCommand.Type] = [], sections: [CommandSection] = []
     ) {
         self.commandName = commandName
         self.abstract = abstract
         self.discussion = discussion
         self.version = version
+        self.sections = (subcommands.isEmpty ? [] : [CommandSection("", subcommands: subcommands)]) + sections
+    }
+}
+
+/// Subcommands that the help lists together under a title.
+public struct CommandSection: Sendable {
+    let title: String
+    let subcommands: [any ParsableCommand.Type]
+
+    public init(_ title: String, subcommands: [any ParsableCommand.Type]) {
+        self.title = title
         self.subcommands = subcommands
     }
 }

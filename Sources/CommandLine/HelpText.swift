@@ -23,12 +23,17 @@ struct HelpText {
         parts.append(section("OPTIONS", options.filter { $0.section.isEmpty }))
 
         if !level.subcommands.isEmpty {
-            let rows = level.subcommands.map { row($0.configuration.commandName, $0.configuration.abstract) }
-            parts.append((["SUBCOMMANDS:"] + rows).joined(separator: "\n"))
+            parts.append((["SUBCOMMANDS:"] + configuration.sections.flatMap(rows)).joined(separator: "\n"))
             let path = (level.path.prefix(1) + ["help"] + level.path.dropFirst()).joined(separator: " ")
             parts.append("  See '\(path) <subcommand>' for detailed help.")
         }
         return parts.filter { !$0.isEmpty }.joined(separator: "\n\n")
+    }
+
+    /// Clap has no titles among its subcommands, and scripts may parse that list.
+    private func rows(of section: CommandSection) -> [String] {
+        let title = section.title.isEmpty || level.manner.followsClap ? [] : ["", " \(section.title):"]
+        return title + section.subcommands.map { row($0.configuration.commandName, $0.configuration.abstract) }
     }
 
     private func section(_ title: String, _ entries: [Level.Entry]) -> String {

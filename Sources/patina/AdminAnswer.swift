@@ -96,10 +96,15 @@ extension GlobalOptions {
     /// The path of the admin socket: from `--admin-path`, or else from the configuration.
     func adminSocket() throws -> String {
         if let adminPath { return adminPath }
-        do { return try AgentConfiguration.adminSocket(file: configurationPath) } catch {
-            throw Failure("\(error). This command uses the agent's admin socket, not its HTTP API: pass the agent's configuration with "
-                + "--config, or the socket with --admin-path")
+        let path: String
+        do { path = try AgentConfiguration.adminSocket(file: configurationPath) } catch {
+            throw Failure("\(error); or name the agent's socket with --admin-path")
         }
+        // Without a configuration, the path is Corrosion's default. It would only confuse a user who has no such socket.
+        guard Dialect.current == .patina, lacksConfiguration, access(path, F_OK) != 0, errno == ENOENT else { return path }
+        throw Failure(
+            "cannot find the agent's admin socket, because \(configurationPath) does not exist. Pass the agent's configuration with "
+                + "--config, or its socket with --admin-path" + (apiAddr == nil ? "" : "; this command does not use --api-addr"))
     }
 }
 

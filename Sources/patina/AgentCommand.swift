@@ -46,11 +46,11 @@ struct AgentCommand: ParsableCommand {
 
     func run() async throws {
         var configuration = try global.configuration(for: .agent)
-        configuration.build = Version.current
+        configuration.build = Version.build
         configuration.clockOffsetFile = clockOffsetFile
         configuration.protocolSettingsFile = protocolSettingsFile
         if let record {
-            var recording = AgentConfiguration.Recording(directory: record, build: "patina \(Version.current)")
+            var recording = AgentConfiguration.Recording(directory: record, build: "patina \(Version.build)")
             recording.limitBytes = recordLimit
             recording.keepsDigestsOnly = recordDigests
             configuration.recording = recording

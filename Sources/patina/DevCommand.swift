@@ -50,17 +50,27 @@ struct DevCluster: ParsableCommand {
             throw Failure("the cluster did not start: \(error)")
         }
 
-        var table = TextTable(columns: [("agent", .left), ("HTTP interface", .left), ("gossip", .left), ("files", .left)])
+        var table = TextTable(columns: [("agent", .left), ("HTTP API", .left), ("gossip", .left), ("files", .left)])
         for node in cluster.nodes { table.add([node.name, "http://\(node.api)", "\(node.gossip)", node.directory]) }
         for line in table.lines() { Output.line(line) }
         Output.line("")
-        if schema == nil, let first = cluster.nodes.first {
-            Output.line("Write at one agent, read at any other:")
+        let (first, last) = (cluster.nodes[0], cluster.nodes[cluster.nodes.count - 1])
+        // The name by which the user called this program works in their other terminals, unless it is a relative path.
+        let called = CommandLine.arguments[0]
+        let patina = HostSetup.shellWord(called.contains("/") ? Environment.executable : called)
+        if schema == nil {
+            Output.line("Write to one agent and read from another, with the CLI or over HTTP:")
+            Output.line("  \(patina) --api-addr \(first.api) exec \"INSERT INTO notes (id, text) VALUES (2, 'hi')\"")
+            Output.line("  \(patina) --api-addr \(last.api) query \"SELECT * FROM notes\"")
             let write = #"["INSERT INTO notes (id, text) VALUES (1, 'hello')"]"#
             Output.line(Self.curl(first, "transactions", write.split(separator: "'").joined(separator: #"'\''"#)))
-            Output.line(Self.curl(cluster.nodes[cluster.nodes.count - 1], "queries", #""SELECT * FROM notes""#))
+            Output.line(Self.curl(last, "queries", #""SELECT * FROM notes""#))
             Output.line("")
         }
+        Output.line("Check the cluster's health in a terminal or a browser:")
+        Output.line("  \(patina) --config \(HostSetup.shellWord(first.configuration)) status")
+        Output.line("  http://\(first.api)/cluster")
+        Output.line("")
         Output.line("Ctrl-C stops the cluster.")
         Output.flush()
 

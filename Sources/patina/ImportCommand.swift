@@ -39,7 +39,8 @@ struct ImportCorrosion: ParsableCommand {
     @OptionGroup var format: FormatOptions
 
     func run() throws {
-        let lacksConfiguration = global.configurationPath == AgentConfiguration.defaultFile && access(global.configurationPath, F_OK) != 0
+        let isDefault = !global.namesConfiguration || global.configurationPath == AgentConfiguration.defaultFile
+        let lacksConfiguration = isDefault && global.lacksConfiguration
         let configured = lacksConfiguration && (dryRun || global.dbPath != nil) ? nil : try global.configuration().database
         let database = configured?.path ?? global.dbPath
         let isTold = !dryRun && !format.isChosen

@@ -66,9 +66,7 @@ struct InitInvite: ParsableCommand {
     func validate() throws { _ = try Address(ofMember: address) }
 
     func run() throws {
-        guard
-            global.namesConfiguration || global.configurationPath == HostSetup.systemConfiguration || Files.exists(global.configurationPath)
-        else { throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran") }
+        guard global.namesConfiguration || !global.lacksConfiguration else { throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran") }
         let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), authorityKey: caKey)
         Output.line(invitation.text)
         var output = stat()

@@ -1,3 +1,4 @@
+import Glibc
 import PatinaAgent
 import PatinaCommandLine
 import PatinaProtocol
@@ -18,13 +19,24 @@ struct Patina: ParsableCommand {
             Exit codes: 0 success; 1 the command or a simulation check failed; 2 invalid arguments or scenario.
             """,
         version: Version.current,
-        subcommands: [
-            AgentCommand.self, Query.self, Execute.self, FeedCommand.self, TemplateCommand.self, ServiceCommand.self, ConsulCommand.self,
-            StatusCommand.self,
-            InitCommand.self, ConfigCommand.self, TableCommand.self, QuarantineCommand.self, TokenCommand.self, ImportCommand.self,
-            SyncCommand.self, ActorCommand.self, SubsCommand.self, LogCommand.self, PlumtreeCommand.self, ReloadDictionaries.self,
-            Cluster.self, Reload.self, BackupCommand.self, RestoreCommand.self, TLS.self, Db.self, SchemaCommand.self, Sim.self,
-            Live.self, Compare.self, Dev.self,
+        sections: [
+            CommandSection(
+                "Getting started", subcommands: [Dev.self, InitCommand.self, AgentCommand.self, StatusCommand.self, VersionCommand.self]),
+            CommandSection("Data", subcommands: [Query.self, Execute.self, FeedCommand.self, SchemaCommand.self, TableCommand.self]),
+            CommandSection("Service discovery", subcommands: [ServiceCommand.self, TemplateCommand.self, ConsulCommand.self]),
+            CommandSection("Simulation and testing", subcommands: [Sim.self, Live.self, Compare.self]),
+            CommandSection(
+                "Operations",
+                subcommands: [
+                    Cluster.self, Reload.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self, TokenCommand.self, TLS.self,
+                    ImportCommand.self, ReloadDictionaries.self,
+                ]),
+            CommandSection(
+                "Diagnostics",
+                subcommands: [
+                    LogCommand.self, Db.self, QuarantineCommand.self, SubsCommand.self, SyncCommand.self, ActorCommand.self,
+                    PlumtreeCommand.self,
+                ]),
         ])
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -37,6 +49,8 @@ struct GlobalOptions: ParsableArguments {
 
     /// Whether `--config` was given.
     var namesConfiguration: Bool { _configurationPath.isGiven }
+    /// Whether the configuration file is known not to exist. A file in a folder that this user cannot read may exist.
+    var lacksConfiguration: Bool { access(configurationPath, F_OK) != 0 && errno == ENOENT }
 
     @Option(
         help: ArgumentHelp(
@@ -56,7 +70,8 @@ struct GlobalOptions: ParsableArguments {
         do {
             configuration = try AgentConfiguration.load(file: configurationPath, for: purpose)
         } catch {
-            throw Failure("\(error)")
+            guard !namesConfiguration, lacksConfiguration, Dialect.current == .patina else { throw Failure("\(error)") }
+            throw Failure("\(error). Pass a configuration with --config, or for query and exec the agent's address with --api-addr")
         }
         switch apiAddr {
         case .address(let address): configuration.api.bind = [address]

@@ -16,12 +16,12 @@ enum SimulationSummary {
         lines += facts.lines() + [""]
 
         var checks = TextTable(columns: [("check", .left), ("", .left), ("", .left)])
-        for check in report.checks { checks.add([check.name, check.isJudged ? check.valid ? "holds" : "FAILED" : "–", check.detail]) }
+        for check in report.checks { checks.add([check.name, check.isJudged ? check.valid ? "passed" : "FAILED" : "–", check.detail]) }
         lines += checks.lines() + [""]
 
         if !report.faults.isEmpty {
             var faults = TextTable(columns: [
-                ("fault", .left), ("kind", .left), ("nodes", .left), ("strikes", .right), ("lasted", .right), ("datagrams", .right),
+                ("fault", .left), ("kind", .left), ("nodes", .left), ("fired", .right), ("lasted", .right), ("datagrams", .right),
                 ("", .left),
             ])
             for fault in report.faults {
@@ -38,7 +38,7 @@ enum SimulationSummary {
         lines += metrics.lines() + [""]
 
         if !report.chaos.isEmpty {
-            var chaos = TextTable(columns: [("chaos point", .left), ("strikes", .right)])
+            var chaos = TextTable(columns: [("chaos point", .left), ("fired", .right)])
             for strikes in report.chaos { chaos.add([strikes.point, grouped(strikes.count)]) }
             lines += chaos.lines() + [""]
         }

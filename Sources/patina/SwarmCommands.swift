@@ -171,7 +171,7 @@ enum SwarmSummary {
             lines += table.lines() + [""]
         }
         if !report.chaos.isEmpty {
-            var table = TextTable(columns: [("chaos point", .left), ("enabled in seeds", .right), ("fired in seeds", .right), ("strikes", .right)])
+            var table = TextTable(columns: [("chaos point", .left), ("enabled in seeds", .right), ("fired in seeds", .right), ("times fired", .right)])
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
         }

@@ -37,6 +37,31 @@ import Testing
                 """)
     }
 
+    private struct Sectioned: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "tool",
+            sections: [CommandSection("Daily", subcommands: [Start.self]), CommandSection("Rare", subcommands: [Reset.self])])
+    }
+
+    private struct Start: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "start", abstract: "Start.")
+    }
+
+    private struct Reset: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "reset", abstract: "Reset.")
+    }
+
+    @Test("help: subcommands are listed under their titles, except with clap's rules")
+    func sections() throws {
+        func help(_ manner: Manner) throws -> String {
+            guard case .show(let text) = try Sectioned.parse(["--help"], columns: 80, manner: manner) else { return "" }
+            return text
+        }
+        let (start, reset) = ("  start                   Start.\n", "  reset                   Reset.\n")
+        #expect(try help(.own).contains("SUBCOMMANDS:\n\n Daily:\n\(start)\n Rare:\n\(reset)"))
+        #expect(try help(.clap(name: "tool", version: "1")).contains("SUBCOMMANDS:\n\(start)\(reset)"))
+    }
+
     @Test("help: of a command, its arguments first and the hidden ones left out")
     func command() throws {
         let text = try Sample.shown(["fetch", "--help"])

@@ -51,8 +51,8 @@ struct CommandLineSources: Sendable {
                 type = String(head.1)
                 guard let type, let name = piece.firstMatch(of: /commandName:\s*"([\w-]+)"/) else { continue }
                 names[type] = String(name.1)
-                if let list = piece.firstMatch(of: /subcommands:\s*\[([^\]]*)\]/) {
-                    children[type] = list.1.matches(of: /(\w+)\.self/).map { String($0.1) }
+                for list in piece.matches(of: /subcommands:\s*\[([^\]]*)\]/) {
+                    children[type, default: []] += list.1.matches(of: /(\w+)\.self/).map { String($0.1) }
                 }
             }
             // Line by line: one expression over the whole text would try every way to divide its blanks.

@@ -12,6 +12,9 @@ import subprocess
 import sys
 from typing import Any
 
+# A declaration may move between the package's modules if its old module re-exports it, so dumps are compared without these names.
+MODULE_NAME = re.compile(r"\bPatina[A-Z]\w*")
+
 
 def _tool(name: str) -> pathlib.Path:
     """One of the toolchain, which need not be on the PATH itself."""
@@ -34,6 +37,37 @@ def _keep_public(node: dict[str, Any]) -> None:
                 _keep_public(child)
 
 
+def _forget_symbols(node: dict[str, Any], parent: str = "") -> None:
+    """Replaces symbol names, which encode the declaring module, by the declaration's path and types. The digester pairs by them."""
+    name = f"{parent}.{node['printedName']}"
+    node.pop("mangledName", None)
+    if "usr" in node and "declKind" in node:
+        types = [child["printedName"] for child in node.get("children", []) if "declKind" not in child]
+        node["usr"] = " ".join([name, *types, node.get("genericSig", ""), "static" if node.get("static") else ""])
+    elif "usr" in node:
+        node["usr"] = node["printedName"]
+    for key in ("children", "accessors", "conformances"):
+        for child in node.get(key, []):
+            _forget_symbols(child, name)
+
+
+def _merge(target: dict[str, Any], source: dict[str, Any]) -> None:
+    """Adds the members and conformances of `source`. A type that one module declares and another extends becomes one type."""
+    members = target.setdefault("children", [])
+    types = {member["name"]: member for member in members if member["kind"] == "TypeDecl"}
+    for member in source.get("children", []):
+        known = types.get(member["name"]) if member["kind"] == "TypeDecl" else None
+        if known is None:
+            members.append(member)
+        else:
+            _merge(known, member)
+    for conformance in source.get("conformances", []):
+        if conformance not in target.setdefault("conformances", []):
+            target["conformances"].append(conformance)
+    if not source.get("isExternal"):
+        target.pop("isExternal", None)
+
+
 class Package:
     """The sources in `tree`; what is made of them goes to `work`."""
 
@@ -52,26 +86,41 @@ class Package:
     def offered(self) -> list[str]:
         """The Swift modules that a program gets with the libraries."""
         modules = [name for name in self._libraries if self._targets[name]["type"] == "regular"]
-        texts = [source.read_text() for module in modules for source in self._sources(module)]
-        return modules + sorted({name for text in texts for name in re.findall(r"^@_exported import (\w+)$", text, re.MULTILINE)})
+        return list(dict.fromkeys(name for module in modules for name in self._visible(module)))
+
+    def _visible(self, module: str) -> list[str]:
+        """The module and all that it re-exports whole, directly or indirectly."""
+        text = "\n".join(source.read_text() for source in self._sources(module))
+        exported = sorted(set(re.findall(r"^@_exported import (Patina\w+)$", text, re.MULTILINE)))
+        return list(dict.fromkeys([module, *(name for direct in exported for name in self._visible(direct))]))
 
     def names(self) -> set[str]:
         """What no dump has: the products, and what modules pass on of others."""
         names = {f"the product {name}" for name in self._products}
         for module in self.offered():
-            for source in self._sources(module):
-                names.update(f"{module}: {line}" for line in re.findall(r"^@_exported import .+$", source.read_text(), re.MULTILINE))
+            for source in (source for name in self._visible(module) for source in self._sources(name)):
+                for line in re.findall(r"^@_exported import \w+ Patina\w+\..+$", source.read_text(), re.MULTILINE):
+                    names.add(f"{module}: {MODULE_NAME.sub('Patina', line)}")
         return names
 
     def dump(self, module: str) -> pathlib.Path:
-        """A file with the module's public declarations."""
-        self._compile(module)
+        """A file with the public declarations that `import module` provides, whichever re-exported module declares them."""
+        dump, *others = (self._declarations(name) for name in self._visible(module))
+        for other in others:
+            _merge(dump["ABIRoot"], other["ABIRoot"])
         file = self._work / f"{module}.json"
-        _run(_tool("swift-api-digester"), "-dump-sdk", "-abort-on-module-fail", "-module", module, "-o", file, *self._flags)
-        dump = json.loads(file.read_text())
-        _keep_public(dump["ABIRoot"])
         file.write_text(json.dumps(dump))
         return file
+
+    def _declarations(self, module: str) -> dict[str, Any]:
+        file = self._work / f"{module}.own.json"
+        if not file.exists():
+            self._compile(module)
+            _run(_tool("swift-api-digester"), "-dump-sdk", "-abort-on-module-fail", "-module", module, "-o", file, *self._flags)
+        dump: dict[str, Any] = json.loads(MODULE_NAME.sub("Patina", file.read_text()))
+        _keep_public(dump["ABIRoot"])
+        _forget_symbols(dump["ABIRoot"])
+        return dump
 
     def _sources(self, module: str) -> list[pathlib.Path]:
         return sorted((self._tree / self._targets[module]["path"]).rglob("*.swift"))

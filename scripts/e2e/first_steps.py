@@ -129,7 +129,7 @@ def test_refusals(workspace: Workspace) -> None:
             check_equal(host.changes(), before, f"files after `{command}`")
 
         host.shell("useradd guest; install -d -m 700 /hidden; ln /usr/local/bin/patina /hidden/patina")
-        refused("patina init invite 10.0.0.2", "in no cluster")
+        refused("patina init invite 10.0.0.2", "not in a cluster")
         refused("patina init cluster 10.0.0.2", "does not have the address 10.0.0.2")
         refused("patina init cluster 10.0.0.1 --db-path /var/lib/patina", "/var/lib belongs to root")
         refused("patina init cluster 10.0.0.1", "run this as root", user="guest")

@@ -152,7 +152,7 @@ def test_status_of_an_agent_that_cannot_answer(workspace: Workspace) -> None:
     agent.start(wait=False)
     wait_until(refused.with_suffix(".waiting").exists, PATIENCE, "the start waits for the disk")
     said = agent.cli("status", expect=1).stderr
-    check(f"process {agent.process.pid} has its database: an agent that is starting" in said, said)
+    check(f"Process {agent.process.pid} has its database open: the agent is starting" in said, said)
     refused.write_text("")
     wait_until(agent.answers, PATIENCE, "the agent has started")
 

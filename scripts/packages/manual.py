@@ -10,6 +10,7 @@ from system import PackagingError, output
 # The help breaks no line in a terminal that is so wide.
 ENVIRONMENT = {"COLUMNS": "100000"}
 HEADING = re.compile(r"[A-Z][A-Z -]*:")
+SECTION_TITLE = re.compile(r" \w[\w ]*:")
 ROW = re.compile(r"  (\S.*?)(?: {2,}(.*))?")
 # Which file that is may depend on the machine that the help is asked at.
 USUAL_CONFIGURATION = re.compile(r" \(default: /etc/\w+/config\.toml\)")
@@ -36,7 +37,7 @@ def parse(text: str) -> Help:
     sections: dict[str, list[tuple[str, str]]] = {}
     rows: list[tuple[str, str]] = []
     for line in rest.splitlines():
-        if not line.strip() or line.startswith("  See '"):
+        if not line.strip() or line.startswith("  See '") or SECTION_TITLE.fullmatch(line):
             continue
         if HEADING.fullmatch(line):
             rows = sections.setdefault(line[:-1], [])

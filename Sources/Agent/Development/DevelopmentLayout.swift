@@ -130,6 +130,7 @@ struct DevelopmentLayout: Sendable {
 
             [gossip]
             bind_addr = \(TOMLText.quote(node.gossip.description))
+            host_name = \(TOMLText.quote(node.name))
             bootstrap = [\(bootstrap)]
 
             [gossip.tls]

@@ -15,11 +15,11 @@ package struct HostSetup {
     private static let systemUser = "patina"
     private static let usualAPI = Address(ipv4: 0x7F00_0001, port: 8_080)
 
-    /// The file that commands read when none is named: Corrosion's, unless there surely is none, and there is Patina's.
+    /// The file that commands read without `--config`. Corrosion's file wins if it may exist, so that a migrated host keeps working.
     package static var usualConfiguration: String {
         let corrosions = AgentConfiguration.defaultFile
         guard Dialect.current == .patina, access(corrosions, F_OK) != 0, errno == ENOENT else { return corrosions }
-        return access(systemConfiguration, F_OK) == 0 || errno == EACCES ? systemConfiguration : corrosions
+        return systemConfiguration
     }
 
     /// An absolute path. The certificates and the folder for schema files are put beside it.

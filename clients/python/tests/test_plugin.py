@@ -171,7 +171,7 @@ def test_simulations(suite: Suite) -> None:
         "fails_of_a_list": "fails is True, or a part",
         "no_place": "no place for the reports.*--patina-reports",
         "never_happens": "in none of 2 seeds: .*malformed-input",
-        "nothing_judged": "no check could be judged",
+        "nothing_judged": "no check could be (judged|evaluated)",
         "part_judged": "UserWarning: part.toml holds, but 2 of 2 seeds say nothing of .*p99",
     }.items():
         assert re.search(words, cases[name].problem), name

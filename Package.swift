@@ -3,7 +3,8 @@ import PackageDescription
 
 let strict: [SwiftSetting] = [.treatAllWarnings(as: .error)]
 // The Makefile sets PATINA_COMMIT for `patina version`.
-let commit: [CSetting] = Context.environment["PATINA_COMMIT"].flatMap { $0.isEmpty ? nil : [.define("PATINA_COMMIT", to: "\"\($0)\"")] } ?? []
+let commit: [CSetting] =
+    Context.environment["PATINA_COMMIT"].flatMap { $0.isEmpty ? nil : [.define("PATINA_COMMIT", to: "\"\($0)\"")] } ?? []
 
 let package = Package(
     name: "patina",

@@ -44,7 +44,9 @@ struct BackupCommand: ParsableCommand {
             throw ValidationError("--\(format.json ? "json" : "csv") cannot be used when the backup goes to standard output.")
         }
         if path != "-", compress { throw ValidationError("--compress applies only to streams: 'patina backup - --compress > \(path)'.") }
-        if path == "-", isatty(STDOUT_FILENO) == 1 { throw ValidationError("Cannot write a backup to a terminal: redirect standard output.") }
+        if path == "-", isatty(STDOUT_FILENO) == 1 {
+            throw ValidationError("Cannot write a backup to a terminal: redirect standard output.")
+        }
     }
 
     func run() async throws {

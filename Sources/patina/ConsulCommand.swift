@@ -6,7 +6,8 @@ import PatinaServices
 
 struct ConsulCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "consul", abstract: "Replicate the services of a local Consul agent.", subcommands: [ConsulSync.self, ConsulSchema.self])
+        commandName: "consul", abstract: "Replicate the services of a local Consul agent.",
+        subcommands: [ConsulSync.self, ConsulSchema.self])
 }
 
 struct ConsulSync: ParsableCommand {

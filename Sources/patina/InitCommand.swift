@@ -28,7 +28,8 @@ struct InitCluster: ParsableCommand {
             """)
 
     @Argument(
-        help: ArgumentHelp("The IP address at which other hosts reach this one, with an optional UDP port (default: 4001).", valueName: "ip"))
+        help: ArgumentHelp(
+            "The IP address at which other hosts reach this one, with an optional UDP port (default: 4001).", valueName: "ip"))
     var address: String
 
     @OptionGroup var host: HostOptions
@@ -55,7 +56,9 @@ struct InitInvite: ParsableCommand {
             as gossip.cluster_id. The command writes no files.
             """)
 
-    @Argument(help: ArgumentHelp("The IP address at which other hosts reach the new one, with an optional UDP port (default: 4001).", valueName: "ip"))
+    @Argument(
+        help: ArgumentHelp(
+            "The IP address at which other hosts reach the new one, with an optional UDP port (default: 4001).", valueName: "ip"))
     var address: String
 
     @Option(help: ArgumentHelp("The CA's private key. (default: ca_key.pem next to gossip.tls.ca_file)", valueName: "path"))
@@ -66,7 +69,9 @@ struct InitInvite: ParsableCommand {
     func validate() throws { _ = try Address(ofMember: address) }
 
     func run() throws {
-        guard global.namesConfiguration || !global.lacksConfiguration else { throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran") }
+        guard global.namesConfiguration || !global.lacksConfiguration else {
+            throw Failure("this host is not in a cluster: create invitations on the host where `patina init cluster` ran")
+        }
         let invitation = try Invitation(for: Address(ofMember: address), by: global.configuration(), authorityKey: caKey)
         Output.line(invitation.text)
         var output = stat()
@@ -137,7 +142,8 @@ struct HostOptions: ParsableArguments {
         setup.listen = try listen.map { try Address($0, usualPort: address.port) }
         switch global.apiAddr {
         case .address(let api): setup.api = api
-        case .secure, .unix: throw Failure("--api-addr must be ip:port here; set up HTTPS or a Unix socket in the configuration file", code: 2)
+        case .secure, .unix:
+            throw Failure("--api-addr must be ip:port here; set up HTTPS or a Unix socket in the configuration file", code: 2)
         case nil: break
         }
         return setup

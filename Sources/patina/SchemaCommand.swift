@@ -41,7 +41,9 @@ struct SchemaCheckCommand: ParsableCommand {
         let check: SchemaCheck
         do {
             let paths = try paths.isEmpty ? global.configuration().database.schemaPaths : paths
-            guard !paths.isEmpty else { throw Failure("no schema files: pass them as arguments, or set db.schema_paths in the configuration") }
+            guard !paths.isEmpty else {
+                throw Failure("no schema files: pass them as arguments, or set db.schema_paths in the configuration")
+            }
             check = try SchemaCheck(try SchemaFiles.load(paths))
         } catch let error as AgentError {
             guard case .schema(let reason) = error else { throw Failure("\(error)") }

@@ -52,10 +52,14 @@ struct ServiceRegister: ParsableCommand {
     @Option(help: ArgumentHelp("Add a health check that passes if this address accepts TCP connections.", valueName: "host:port"))
     var tcp: String?
 
-    @Option(help: ArgumentHelp("Add a health check that passes if this command succeeds. It runs in /bin/sh as the agent's user.", valueName: "command"))
+    @Option(
+        help: ArgumentHelp(
+            "Add a health check that passes if this command succeeds. It runs in /bin/sh as the agent's user.", valueName: "command"))
     var script: String?
 
-    @Option(help: ArgumentHelp("Add a health check that fails unless `patina service report` is run within this time, such as 30s.", valueName: "time"))
+    @Option(
+        help: ArgumentHelp(
+            "Add a health check that fails unless `patina service report` is run within this time, such as 30s.", valueName: "time"))
     var ttl: String?
 
     @Option(help: ArgumentHelp("The time between health checks. (default: 10s)", valueName: "time"))

@@ -37,7 +37,8 @@ struct SimRun: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Write report.html, report.json, metrics.json, trace.json (for Perfetto) and the expanded scenario.toml to this folder.", valueName: "folder"))
+            "Write report.html, report.json, metrics.json, trace.json (for Perfetto) and the expanded scenario.toml to this folder.",
+            valueName: "folder"))
     var out: String?
 
     /// The mutant with this name.

@@ -106,7 +106,8 @@ extension Shard {
 struct SimMerge: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "merge", abstract: "Combine the reports of a swarm's shards.",
-        discussion: "The command reads the swarm.json files from sim swarm --out, or the output of --json. The exit codes are those of sim swarm.")
+        discussion:
+            "The command reads the swarm.json files from sim swarm --out, or the output of --json. The exit codes are those of sim swarm.")
 
     @Argument(help: ArgumentHelp("Reports of shards.", valueName: "report"))
     var reports: [String]
@@ -171,7 +172,9 @@ enum SwarmSummary {
             lines += table.lines() + [""]
         }
         if !report.chaos.isEmpty {
-            var table = TextTable(columns: [("chaos point", .left), ("enabled in seeds", .right), ("fired in seeds", .right), ("times fired", .right)])
+            var table = TextTable(columns: [
+                ("chaos point", .left), ("enabled in seeds", .right), ("fired in seeds", .right), ("times fired", .right),
+            ])
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
         }

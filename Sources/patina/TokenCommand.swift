@@ -26,17 +26,22 @@ struct TokenCreateCommand: ParsableCommand {
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: ArgumentHelp("The token's name, made of a to z, digits, _ and -. It appears in errors and in the write log.", valueName: "name"))
+    @Argument(
+        help: ArgumentHelp(
+            "The token's name, made of a to z, digits, _ and -. It appears in errors and in the write log.", valueName: "name"))
     var name: String
 
     @Option(help: ArgumentHelp("Tables and views that the token may query.", valueName: "tables"))
     var read: [String] = []
 
     @Option(
-        help: ArgumentHelp("Tables that the token may insert into. With --read, it may also update and delete their rows.", valueName: "tables"))
+        help: ArgumentHelp(
+            "Tables that the token may insert into. With --read, it may also update and delete their rows.", valueName: "tables"))
     var write: [String] = []
 
-    @Option(help: ArgumentHelp("Tables that the token may subscribe to, through subscriptions, updates or the change feed.", valueName: "tables"))
+    @Option(
+        help: ArgumentHelp(
+            "Tables that the token may subscribe to, through subscriptions, updates or the change feed.", valueName: "tables"))
     var follow: [String] = []
 
     @Flag(help: "Allow access to the node's status, the cluster status and internal tables.")
@@ -135,7 +140,9 @@ struct TokenRevokeCommand: ParsableCommand {
 }
 
 struct TokenFileOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Use this tokens file instead of api.tokens_file. No configuration is read and no agent is notified.", valueName: "path"))
+    @Option(
+        help: ArgumentHelp(
+            "Use this tokens file instead of api.tokens_file. No configuration is read and no agent is notified.", valueName: "path"))
     var file: String?
 
     /// - Returns: the tokens file, and the admin socket of the agent that uses it, if known.

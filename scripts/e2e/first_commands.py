@@ -6,10 +6,10 @@ import signal
 import urllib.request
 
 from development import start_cluster, stop
-from harness import Agent, check, check_equal, run, wait_until
+from harness import Agent, Workspace, check, check_equal, run, wait_until
 
 
-def test_version(workspace):
+def test_version(workspace: Workspace) -> None:
     """`patina version` names the commit and the libraries, and an agent reports the same build to its cluster."""
     version = json.loads(run([workspace.patina, "version", "--json"]).stdout)
     check_equal(version["version"], run([workspace.patina, "--version"]).stdout.strip(), "the version")
@@ -21,13 +21,13 @@ def test_version(workspace):
     wait_until(lambda: json.loads(agent.cli("status", "--json").stdout)["hosts"][0]["build"] == build, 20, f"the agent reports {build}")
 
 
-def test_missing_configuration(workspace):
+def test_missing_configuration(workspace: Workspace) -> None:
     """Without a configuration, the error names the options that help, and no path of Corrosion."""
     done = run([workspace.patina, "--config", workspace.directory / "none.toml", "--api-addr", "127.0.0.1:1", "status"], expect=1)
     check("--config" in done.stderr and "--api-addr" in done.stderr and "corrosion" not in done.stderr, done.stderr)
 
 
-def test_printed_commands(workspace):
+def test_printed_commands(workspace: Workspace) -> None:
     """Every command and address that `patina dev cluster` prints works as it stands."""
     process, output, _ = start_cluster(workspace, "-n", "2")
     lines = [line.strip() for line in output.read_text().splitlines() if line.startswith("  ")]

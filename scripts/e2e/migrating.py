@@ -1,4 +1,4 @@
-"""Databases of Corrosion are taken over, each host's by itself, and the commands of docs/guides/migrate-from-corrosion.md do what it says."""
+"""Each host imports its Corrosion database, and the commands of docs/guides/migrate-from-corrosion.md do what the guide says."""
 
 import contextlib
 import http.client
@@ -206,7 +206,8 @@ def test_command(workspace: Workspace) -> None:
     check_equal(tables, [("flags", 3, 1), ("routes", 4, 2), ("services", 9, 2)], "tables")
     check(files_in(folder) == before and not host.database.exists(), "the dry run changes nothing")
 
-    guide = re.search(r"^patina --config /etc/patina/config.toml (.*)$", (workspace.root / "docs/guides/migrate-from-corrosion.md").read_text(), re.MULTILINE)
+    page = (workspace.root / "docs/guides/migrate-from-corrosion.md").read_text()
+    guide = re.search(r"^patina --config /etc/patina/config.toml (.*)$", page, re.MULTILINE)
     check("imported" in host.cli(*guide[1].replace("/var/lib/corrosion/state.db", str(source)).split()).stdout, "it is imported")
     check(files_in(folder) == before, "the import leaves the original")
     check("there is a database already" in host.cli("import", "corrosion", source, expect=1).stderr, "nothing is replaced")

@@ -1,4 +1,4 @@
-"""The newcomer's path: docs/guides/test-an-application.md from top to bottom, with an executable and a wheel that are installed outside the checkout."""
+"""Runs all of docs/guides/test-an-application.md with an executable and a wheel that are installed outside the checkout."""
 
 import json
 import os
@@ -53,7 +53,7 @@ def check_live(folder: pathlib.Path, code: int, output: str) -> None:
 
 
 def test_tutorial(workspace: Workspace) -> None:
-    """docs/guides/test-an-application.md: own tables and a rule are simulated, run live, tested by pytest, made to fail, shrunk and explained."""
+    """The guide's tables and a rule are simulated, run live, tested by pytest, made to fail, shrunk and explained."""
     home = Home(workspace)
     tutorial.write_files(workspace.root, home.folder)
     said = {}

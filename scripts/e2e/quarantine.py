@@ -1,4 +1,4 @@
-"""Rows and templates that kill the agent (docs/internals/quarantine.md), and the agent under systemd's watchdog. The faults are in crashing.c."""
+"""Rows and templates that kill the agent, and the agent under systemd's watchdog. The faults are in crashing.c."""
 
 import contextlib
 import http.client

@@ -8,7 +8,7 @@ from services import Finder, Resolver
 
 
 class Unbound:
-    """Debian's, which asks an agent for `consul` as docs/guides/service-discovery.md has it, one label after the other, and another server for
+    """Debian's, which asks an agent for `consul` as the manual describes, one label after the other, and another server for
     `example.org`."""
 
     def __init__(self, workspace: Workspace, agent: Finder, other: Resolver) -> None:

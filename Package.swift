@@ -9,11 +9,12 @@ let package = Package(
     products: [
         .executable(name: "patina", targets: ["patina"]),
         .library(name: "PatinaProtocol", targets: ["PatinaProtocol"]),
-        .library(name: "PatinaStore", targets: ["PatinaStore"]),
+        // A program that depends on the store or the client alone may also import PatinaProtocol.
+        .library(name: "PatinaStore", targets: ["PatinaStore", "PatinaProtocol"]),
         .library(name: "CSQLite", targets: ["CSQLite"]),
         .library(name: "CCallgrind", targets: ["CCallgrind"]),
         .library(name: "PatinaSim", targets: ["PatinaSim"]),
-        .library(name: "PatinaClient", targets: ["PatinaClient"]),
+        .library(name: "PatinaClient", targets: ["PatinaClient", "PatinaProtocol"]),
     ],
     targets: [
         // System libraries.
@@ -27,15 +28,16 @@ let package = Package(
             providers: [.apt(["libngtcp2-dev", "libngtcp2-crypto-gnutls-dev"])]),
 
         // The house, in the order of the dependency law (ARCHITECTURE.md, section 1).
-        // It imports nothing, so nothing else would bring along what rounds numbers.
-        .target(name: "PatinaProtocol", path: "Sources/Protocol", swiftSettings: strict, linkerSettings: [.linkedLibrary("m")]),
+        // Core imports nothing, so it has to link the math library itself.
+        .target(name: "PatinaCore", path: "Sources/Core", swiftSettings: strict, linkerSettings: [.linkedLibrary("m")]),
+        .target(name: "PatinaProtocol", dependencies: ["PatinaCore"], path: "Sources/Protocol", swiftSettings: strict),
         .target(name: "PatinaTOML", path: "Sources/TOML", swiftSettings: strict),
         .target(name: "PatinaRhai", path: "Sources/Rhai", swiftSettings: strict),
-        .target(name: "PatinaJSON", dependencies: ["PatinaProtocol"], path: "Sources/JSON", swiftSettings: strict),
+        .target(name: "PatinaJSON", dependencies: ["PatinaCore"], path: "Sources/JSON", swiftSettings: strict),
         .target(name: "PatinaHCL", dependencies: ["PatinaJSON"], path: "Sources/HCL", swiftSettings: strict),
         .target(
-            name: "PatinaStore", dependencies: ["PatinaProtocol", "PatinaJSON", "CSQLite"], path: "Sources/Store", swiftSettings: strict),
-        .target(name: "PatinaFeeds", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
+            name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "CSQLite"], path: "Sources/Store", swiftSettings: strict),
+        .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
             name: "PatinaSimMeasures", dependencies: ["PatinaProtocol", "PatinaJSON"], path: "Sources/Sim/Measures", swiftSettings: strict),
@@ -43,7 +45,7 @@ let package = Package(
             name: "PatinaSimScenario", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
-            name: "PatinaSimDisk", dependencies: ["PatinaProtocol", "PatinaStore", "CSQLite"], path: "Sources/Sim/Disk",
+            name: "PatinaSimDisk", dependencies: ["PatinaCore", "PatinaStore", "CSQLite"], path: "Sources/Sim/Disk",
             swiftSettings: strict),
         .target(
             name: "PatinaSimEngine",
@@ -61,9 +63,9 @@ let package = Package(
                 "PatinaSimEngine", "PatinaSimReport", "CSQLite",
             ],
             path: "Sources/Sim/Commands", swiftSettings: strict),
-        .target(name: "PatinaIO", dependencies: ["PatinaProtocol", "CLinux"], path: "Sources/IO", swiftSettings: strict),
+        .target(name: "PatinaIO", dependencies: ["PatinaCore", "CLinux"], path: "Sources/IO", swiftSettings: strict),
         .target(
-            name: "PatinaLogging", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
+            name: "PatinaLogging", dependencies: ["PatinaCore", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
             name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON"], path: "Sources/Access",
@@ -75,30 +77,30 @@ let package = Package(
             ],
             path: "Sources/Runtime", swiftSettings: strict),
         .target(
-            name: "PatinaWeb", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaLogging", "CNghttp2", "CGnuTLS", "CLinux"],
+            name: "PatinaWeb", dependencies: ["PatinaCore", "PatinaIO", "PatinaLogging", "CNghttp2", "CGnuTLS", "CLinux"],
             path: "Sources/Web", swiftSettings: strict),
         .target(
-            name: "PatinaClient", dependencies: ["PatinaProtocol", "PatinaJSON", "PatinaIO", "PatinaWeb"], path: "Sources/Client",
+            name: "PatinaClient", dependencies: ["PatinaCore", "PatinaJSON", "PatinaIO", "PatinaWeb"], path: "Sources/Client",
             swiftSettings: strict),
         .target(
             name: "PatinaTemplates",
-            dependencies: ["PatinaProtocol", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaClient"],
+            dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaClient"],
             path: "Sources/Templates", swiftSettings: strict),
         .target(
             name: "PatinaServices",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaHCL", "PatinaJSON", "PatinaAccess", "PatinaIO",
+                "PatinaCore", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaHCL", "PatinaJSON", "PatinaAccess", "PatinaIO",
                 "PatinaLogging", "PatinaWeb", "PatinaClient", "CLinux",
             ],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "PatinaConsul",
             dependencies: [
-                "PatinaProtocol", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaServices",
+                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaServices",
             ],
             path: "Sources/Consul", swiftSettings: strict),
         .target(
-            name: "PatinaDNS", dependencies: ["PatinaProtocol", "PatinaIO", "PatinaLogging", "PatinaServices"], path: "Sources/DNS",
+            name: "PatinaDNS", dependencies: ["PatinaCore", "PatinaIO", "PatinaLogging", "PatinaServices"], path: "Sources/DNS",
             swiftSettings: strict),
         .target(
             name: "PatinaHTTP",
@@ -128,13 +130,13 @@ let package = Package(
             path: "Sources/patina", swiftSettings: strict),
 
         // Tests mirror Sources.
-        .testTarget(name: "ProtocolTests", dependencies: ["PatinaProtocol"], path: "Tests/Protocol", swiftSettings: strict),
+        .testTarget(name: "ProtocolTests", dependencies: ["PatinaCore", "PatinaProtocol"], path: "Tests/Protocol", swiftSettings: strict),
         .target(
             name: "RandomCases", dependencies: ["PatinaProtocol", "PatinaStore", "CSQLite"], path: "Tests/Random/Cases",
             swiftSettings: strict),
         .executableTarget(name: "random-cases", dependencies: ["RandomCases"], path: "Tests/Random/Runner", swiftSettings: strict),
         .testTarget(
-            name: "StoreTests", dependencies: ["PatinaStore", "PatinaSim", "RandomCases", "CSQLite"], path: "Tests/Store",
+            name: "StoreTests", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaSim", "RandomCases", "CSQLite"], path: "Tests/Store",
             exclude: ["Vectors"], swiftSettings: strict),
         .target(
             name: "RandomQueries", dependencies: ["PatinaFeeds", "PatinaStore", "PatinaProtocol"], path: "Tests/Random/Queries",

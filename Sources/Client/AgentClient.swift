@@ -1,9 +1,9 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
-@_exported import struct PatinaProtocol.ActorID
-@_exported import struct PatinaProtocol.Statement
-@_exported import enum PatinaProtocol.Value
+@_exported import struct PatinaCore.ActorID
+@_exported import struct PatinaCore.Statement
+@_exported import enum PatinaCore.Value
 
 /// An agent's HTTP API.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How a transaction is run.
 public struct ExecuteOptions: Hashable, Sendable {

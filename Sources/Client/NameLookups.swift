@@ -1,5 +1,5 @@
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// Asks the resolver for names, each once for all who want it at the same time. What finds no thread waits for one.

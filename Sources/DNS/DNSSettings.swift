@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How names are answered. The defaults are Consul's.
 public struct DNSSettings: Hashable, Sendable {

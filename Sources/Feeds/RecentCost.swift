@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How long a query has worked lately: in the present minute and the one before.
 struct RecentCost {

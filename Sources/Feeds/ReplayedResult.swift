@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The result of a query as a client has it by what it was told alone. Notes what cannot be, so that tests see it.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Names a subscription: what clients come back with. Written as a UUID with hyphens.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A followed query, as an operator sees it.
 package struct SubscriptionSummary: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What following costs, and who does not keep up.
 package struct FollowingLoad: Hashable, Sendable {

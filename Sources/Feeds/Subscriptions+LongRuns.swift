@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Queries that take too long for the thread that all others share, and what becomes of those that fail.

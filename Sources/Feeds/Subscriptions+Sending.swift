@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 extension Subscriptions {

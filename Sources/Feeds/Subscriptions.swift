@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Keeps the results of queries up to date and tells clients how they change.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Tells how long a query has worked, without the time for which the machine gave its thread no processor. A query that is taken for a long
 /// one because of that would wait behind all those that are.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes JSON for people and scripts alike, indented by two spaces: reports, and the answers of commands.
 package struct IndentedJSONWriter {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reads a JSON text (RFC 8259) from its start to its end, one value at a time, without building a tree.
 ///

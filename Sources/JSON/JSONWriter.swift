@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Appends JSON to a byte array. The caller writes the punctuation between values; strings and numbers are always valid.
 public struct JSONWriter {

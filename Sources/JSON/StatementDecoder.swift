@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reads the statements of HTTP bodies, in any of their forms:
 ///

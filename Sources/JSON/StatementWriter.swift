@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension JSONWriter {
     /// A statement in the shortest form that `StatementDecoder` reads.

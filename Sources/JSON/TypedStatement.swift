@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The form of a statement in which blobs travel as such, and SQL once for many rows:
 ///

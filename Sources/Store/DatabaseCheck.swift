@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Checks a database file that nobody has open: everything that `Store.verify` checks, and the reservation beside it. Writes nothing.
 public enum DatabaseCheck {

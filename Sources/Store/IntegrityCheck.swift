@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite has against a database, without what it only imagines: in WITHOUT ROWID tables some versions (3.40.1 is one) judge a value
 /// by the type of its column's DEFAULT, and find a "TEXT value" where there is a number.

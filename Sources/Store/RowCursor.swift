@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// One value of the row that a cursor is on. The bytes of text and blobs belong to SQLite, until the cursor moves.
 public enum Cell {

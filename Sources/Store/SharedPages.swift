@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The content of a database in memory that was begun as a template and that one store at a time has for itself. It takes memory for the
 /// pages that were written, and no more: SQLite would copy all of the template, and keep room for twice of what there is.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// The replicated tables, and their columns outside of the key as `table.column`.

@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Sets up a fresh connection: journal, durability, caches.

@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Runs the statements in order as one transaction. If any fails, nothing has happened.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A local transaction that shares its commit with others.
 public struct SharedTransaction {

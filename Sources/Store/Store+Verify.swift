@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Checks that rows, clocks and bookkeeping agree. Returns a sentence for each violation; none when the database is sound.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// A replicated SQLite database: the one connection that writes it.
 ///

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Where a database lives.

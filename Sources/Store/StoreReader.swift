@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Opens connections that read a store's committed data, on any thread, for as long as the store is open.
 public struct ReaderSource: Sendable {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// An empty database with a schema, of which many databases in memory are begun as copies: opening a copy neither compiles schema files nor
 /// examines tables. For simulations, which open thousands.

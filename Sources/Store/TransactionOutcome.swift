@@ -1,7 +1,7 @@
-import PatinaProtocol
+import PatinaCore
 
 // Programs that use the store as a library pass statements to it.
-@_exported import struct PatinaProtocol.Statement
+@_exported import struct PatinaCore.Statement
 
 /// What one statement of a transaction did.
 public struct StatementResult: Hashable, Sendable {

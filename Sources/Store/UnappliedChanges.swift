@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Something that a node wrote and that no table of a database shows as it was written (`docs/internals/merging.md`, "What a table does not
 /// take").

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaRhai
 
 /// What a template gets from `sql(...)`: rows that it can go over as often as it likes.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaRhai
 
 /// Keeps text of rows text, whatever it is written into: who may write a row has no say in what the file means.

@@ -1,6 +1,6 @@
 import PatinaClient
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaRhai
 
 /// Answers the queries of a template while it is rendered.

@@ -1,6 +1,6 @@
 import Glibc
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaRhai
 
 /// One template: read again when its file has changed, and rendered whenever asked.

@@ -1,6 +1,6 @@
 import PatinaClient
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaRhai
 
 /// What happens to templates, for whoever looks after them.

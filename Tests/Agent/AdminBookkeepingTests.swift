@@ -4,6 +4,7 @@ import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaCore
 @testable import PatinaProtocol
 @testable import PatinaRuntime
 @testable import PatinaStore

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite struct OverviewTests {

@@ -1,5 +1,6 @@
 import PatinaStore
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Changes of rows, well written and with wild counters, that a store merges. It must take or refuse each, and stay sound.

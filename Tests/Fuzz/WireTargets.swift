@@ -1,5 +1,6 @@
 import PatinaStore
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// What peers send, and the logs that nodes write of it.

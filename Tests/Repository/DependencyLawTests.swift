@@ -10,7 +10,7 @@ enum DependencyLaw {
 
     /// Rooms that do without the C library, by folder below `Sources`: what they do is the same everywhere, or others do it for them.
     static let withoutSystem: Set = [
-        "Protocol", "TOML", "JSON", "HCL", "Sim/Measures", "Sim/Disk", "Sim/Engine", "Sim/Report", "Access", "Client",
+        "Core", "Protocol", "TOML", "JSON", "HCL", "Sim/Measures", "Sim/Disk", "Sim/Engine", "Sim/Report", "Access", "Client",
     ]
 
     /// By folder below `Sources`: what `Package.swift` declares.
@@ -69,7 +69,7 @@ enum DependencyLaw {
     @Test(
         "dependency law: a forbidden import is reported with its line",
         arguments: [
-            ("Sources/Protocol/Basics/A.swift", "Foundation"), ("Sources/Protocol/Node/A.swift", "PatinaStore"),
+            ("Sources/Core/Basics/A.swift", "Foundation"), ("Sources/Protocol/Node/A.swift", "PatinaStore"),
             ("Sources/Protocol/A.swift", "OrderedCollections"), ("Sources/TOML/A.swift", "PatinaProtocol"),
             ("Sources/Store/A.swift", "Foundation"), ("Sources/Store/A.swift", "PatinaSim"),
             ("Sources/Sim/Commands/A.swift", "PatinaRuntime"), ("Sources/Sim/Commands/A.swift", "PatinaLive"),

@@ -10,7 +10,7 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var rooms: Set<String> = ["Protocol", "Store", "Feeds", "Sim"]
+        var rooms: Set<String> = ["Core", "Protocol", "Store", "Feeds", "Sim"]
     }
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.
@@ -23,7 +23,7 @@ enum PureModules {
         Ban(identifier: "async", instead: "events and effects"),
         Ban(identifier: "Task", instead: "events and effects"),
         Ban(identifier: "actor", instead: "a value type that one owner mutates"),
-        Ban(identifier: "Mutex", instead: "a value type that one owner mutates", rooms: ["Protocol"]),
+        Ban(identifier: "Mutex", instead: "a value type that one owner mutates", rooms: ["Core", "Protocol"]),
         Ban(identifier: "Date(", instead: "the `now` argument"),
         Ban(identifier: "UUID(", instead: "ActorID.random(using:)"),
         Ban(identifier: "ContinuousClock.now", instead: "the `now` argument"),

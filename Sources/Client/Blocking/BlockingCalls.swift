@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// For the command line, whose threads do one thing at a time. They ask one agent, once.

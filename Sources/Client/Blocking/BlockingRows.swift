@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// The answer to a query as it comes, for a thread that may block: the columns at once, the rows one after another.

@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// A request to the HTTP API.
 package struct AgentRequest: Hashable, Sendable {

@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// One line of an answer that is streamed.
 enum AnswerLine: Hashable, Sendable {

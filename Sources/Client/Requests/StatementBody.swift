@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// What a request has the agent run.
 enum StatementBody: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A type that a value of SQLite becomes, and that a parameter can have.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Statement: ExpressibleByStringLiteral {
     public init(stringLiteral sql: String) { self.init(sql) }

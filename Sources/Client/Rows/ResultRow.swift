@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A row of a result. Its values are had by the names of the columns, by position, or all together as a type of the program's own:
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension ResultRow {
     /// The row as a type of the program's own, whose properties are named like the columns; or its only value, as `Int` for example.

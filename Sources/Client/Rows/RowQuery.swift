@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// The rows of a query. It is sent when they are asked for, and again each time; leaving a loop early ends it.

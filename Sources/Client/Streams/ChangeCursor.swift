@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// What happened to any row of any table. To go on in a later run, keep the `id` of the last event.
 public enum ChangeEvent: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The rows of a query, and all of them again whenever they change. Has no end but an error.
 public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {

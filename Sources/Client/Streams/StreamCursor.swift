@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What `StreamFollower` needs to know of a kind of stream. It remembers where the stream is, and does no IO.
 protocol StreamCursor<Event>: Sendable {

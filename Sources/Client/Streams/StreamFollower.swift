@@ -1,5 +1,5 @@
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// Reads a stream, and connects again when it breaks.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a subscription tells. Rows keep their `id` as long as they are in the result.
 public enum SubscriptionEvent: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Which row of a table was written or deleted, by its primary key.
 public enum UpdateEvent: Hashable, Sendable {

@@ -1,7 +1,7 @@
 import PatinaClient
 import PatinaIO
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// The Consul agent of this host, as far as it is read: its HTTP API.

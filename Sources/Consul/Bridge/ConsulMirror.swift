@@ -1,5 +1,5 @@
 import PatinaClient
-import PatinaProtocol
+import PatinaCore
 
 /// The rows of one node in `consul_services` and `consul_checks`: reads what is there, and writes what differs from what Consul says.
 ///

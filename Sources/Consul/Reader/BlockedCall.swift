@@ -1,5 +1,5 @@
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaServices
 import PatinaWeb
 import Synchronization

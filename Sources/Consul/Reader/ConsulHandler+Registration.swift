@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 import PatinaServices
 import PatinaWeb
 

@@ -1,7 +1,7 @@
 import PatinaClient
 import PatinaIO
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 import PatinaServices
 import PatinaWeb
 

@@ -1,6 +1,6 @@
 import PatinaIO
 import PatinaLogging
-import PatinaProtocol
+import PatinaCore
 import PatinaServices
 import PatinaWeb
 

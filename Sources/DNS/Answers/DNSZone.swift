@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaServices
 
 /// What a question leads to, as long as nothing changes.

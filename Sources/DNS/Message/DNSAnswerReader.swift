@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reads the addresses out of a resolver's answer. What it cannot read it leaves out.
 struct DNSAnswerReader {

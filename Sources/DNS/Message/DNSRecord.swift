@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Types of records, by their numbers.
 struct DNSType: RawRepresentable, Hashable, Sendable {

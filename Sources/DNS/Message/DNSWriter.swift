@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes one message, with names shortened to where they stood before (RFC 1035, section 4.1.4).
 struct DNSWriter {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The records of a service as they stand in its answers, made once. An answer draws as many of them as it has room for, and costs no more
 /// however many there are.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Bounds what goes to one network over UDP, where anybody can ask in another's name: beyond it clients are told to use TCP, which proves
 /// who they are. So nobody can be flooded through this server.

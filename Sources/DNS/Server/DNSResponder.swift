@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Answers queries, whatever they came over. Belongs to one event loop.
 final class DNSResponder {

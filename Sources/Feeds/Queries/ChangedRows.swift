@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The rows that some commits changed, and the tables of the evaluating connection in which SQL finds them.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Runs the statements of plans, on a connection that has the changed rows and the touched keys beside the database.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// A followed query that runs whole on a thread and a connection of its own, because it takes too long for the thread of all others.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// How the result of a query is kept up to date: which changes touch it, and what is run then. Shared by all subscriptions whose queries

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// A condition `column = value` that rows of a table must fulfil to matter to a query: found in an index instead of by running SQL.

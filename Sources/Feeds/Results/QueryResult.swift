@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A row as a run of the query gave it.
 struct FoundRow {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The changes of all subscriptions, and their results as of some change: what lets clients go on after a restart, and those that are slow

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Where packets of a socket arrive: memory for one call of the system, used again for the next.
 public final class UDPInbox {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A socket for datagrams, which does not block. Whatever the system says of one packet is the fate of that packet: no error ends anything.
 /// It belongs to one thread.

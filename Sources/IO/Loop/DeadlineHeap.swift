@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Things that are due at a time: a binary heap ordered by time, and by order of arrival among equal times.
 public struct DeadlineHeap<Item> {

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// One thread with an epoll set: it waits for descriptors, deadlines and work, and does one thing after the other.

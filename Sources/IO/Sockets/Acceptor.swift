@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Accepts the connections of a listening socket, on an event loop, to whose thread it belongs.
 ///

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// An address as the system's calls take it (`sockaddr`), at a place in memory that does not move.
 public final class SocketAddress {

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Makes stream sockets. All are closed in child processes.
 public enum Sockets {

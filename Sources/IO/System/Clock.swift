@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 extension Instant {
     /// The machine's monotonic clock: deadlines of event loops and of threads that wait.

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// What a path leads to, for who wants to write there. Links are followed, also to a file that is not there yet.
 public enum FileDestination: Hashable, Sendable {

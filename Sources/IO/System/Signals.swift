@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Tells an event loop of signals that the process gets, in place of what the system would do.

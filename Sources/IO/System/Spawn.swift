@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Starts a program in a process group of its own, with no signal blocked or ignored: a terminal's Ctrl-C is for the parent, which ends
 /// its children in good order. It may open as many files as this process could when it started (`OpenFiles`).

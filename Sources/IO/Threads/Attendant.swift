@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A socket of an event loop that another thread may read for a while. Its owner may take it back at any time, and recalls the loan then.
 package protocol Lendable: AnyObject, Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Lets threads that wait for this processor go first, in the middle of work that nobody waits for. For one thread.
 ///

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A value behind a mutex, with one condition that threads wait on: what the queues between threads are made of.
 ///

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Starts a detached thread of the operating system, for calls that block: they have no place on an event loop, nor on the
 /// cooperative pool of Swift's tasks.

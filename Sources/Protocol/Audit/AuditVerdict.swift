@@ -1,11 +1,3 @@
-/// Why a node cannot know what became of a row, although it knows the versions that the row is made of.
-package enum AuditDoubt: UInt8, Hashable, Sendable {
-    /// The table, or a column, was dropped there and made again: what it held is gone there alone.
-    case dropped = 1
-    /// Deletions were forgotten since the row was written, there or before that node caught up; the row may have been among them.
-    case forgotten = 2
-}
-
 extension Audit.Suspect {
     enum Verdict {
         /// Nobody differs any more.
@@ -76,5 +68,18 @@ extension AuditedRow {
         other.cells.contains { cell in
             !cells.contains { $0.column == cell.column && ($0.columnVersion >= cell.columnVersion || $0.mark == cell.mark) }
         }
+    }
+}
+
+extension AuditedRow {
+    /// Who wrote what tells this row from another one with the same key; nil when that is not one actor.
+    func author(against other: AuditedRow) -> ActorID? {
+        var author: ActorID?
+        for cell in cells {
+            guard let rival = other.cells.first(where: { $0.column == cell.column }), rival != cell else { continue }
+            guard cell.mark.actor == rival.mark.actor, author ?? cell.mark.actor == cell.mark.actor else { return nil }
+            author = cell.mark.actor
+        }
+        return author
     }
 }

@@ -39,8 +39,3 @@ public struct ConfirmedVersion: Hashable, Sendable {
         self.missing = missing
     }
 }
-
-extension ActorID {
-    /// Stands for members that there should be and that were never met, among those that are missing. No node has it.
-    public static let unmet = ActorID(high: 0, low: 0)
-}

@@ -77,3 +77,17 @@ extension ByteReader {
         }
     }
 }
+
+extension ByteWriter {
+    mutating func write(_ session: SessionID) {
+        write(session.initiator.rawValue)
+        writeVarint(session.number)
+    }
+}
+
+extension ByteReader {
+    mutating func readSession() throws(MalformedInput) -> SessionID {
+        let initiator: SessionID.Initiator = try readCase("initiator of a session")
+        return SessionID(initiator, try readVarint())
+    }
+}

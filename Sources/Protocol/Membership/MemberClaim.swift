@@ -176,3 +176,18 @@ extension Address {
 
 /// Bytes of the LEB128 form of `value`.
 func varintSize(_ value: UInt64) -> Int { max(1, (70 - value.leadingZeroBitCount) / 7) }
+
+extension Member {
+    /// Which of two claims about one member wins: the greater. Lexicographic by generation, incarnation, state.
+    struct Precedence: Hashable, Comparable, Sendable {
+        let generation: UInt64
+        let incarnation: UInt64
+        let state: State
+
+        static func < (left: Precedence, right: Precedence) -> Bool {
+            (left.generation, left.incarnation, left.state) < (right.generation, right.incarnation, right.state)
+        }
+    }
+
+    var precedence: Precedence { Precedence(generation: record.generation, incarnation: incarnation, state: state) }
+}

@@ -190,3 +190,11 @@ extension [ReadRequest.Want] {
             .map { EmptyVersions(actor: empties.actor, versions: $0.versions.clamped(to: empties.versions)) }
     }
 }
+
+extension AbsentVersions {
+    /// Takes into account a peer's state, and `needs`: what the peer has and this node lacks.
+    mutating func compared(with peer: PeerState, needs: [ActorNeeds], _ ledger: VersionLedger) {
+        for need in needs { peerHas(need.versions, of: need.actor, ledger) }
+        for state in peer.actors where !state.gaps.isEmpty { peerLacks(state.gaps, below: state.head, of: state.actor, ledger) }
+    }
+}

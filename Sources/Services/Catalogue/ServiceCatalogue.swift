@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// A part of the catalogue that somebody may wait for. Names of services are in lower case.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// All instances of a service at one moment, with everything that says how they are.
 public final class ServiceView: Sendable {

@@ -2,7 +2,7 @@ import PatinaAccess
 import PatinaFeeds
 import PatinaIO
 import PatinaLogging
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Keeps a `ServiceCatalogue` as the tables are: it is told which rows change, and reads them.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The tables that the catalogue is made of. Raw values are their names.
 enum CatalogueTable: String, CaseIterable, Hashable, Sendable {

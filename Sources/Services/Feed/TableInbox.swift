@@ -1,6 +1,6 @@
 import PatinaFeeds
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 import Synchronization
 

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// A check that says of a service, or a host, what the checks of that say.

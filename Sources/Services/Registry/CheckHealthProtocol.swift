@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// gRPC's health protocol (`grpc.health.v1`), as far as a check speaks it: one call, whose messages have one field each.

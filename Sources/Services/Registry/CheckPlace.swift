@@ -1,5 +1,5 @@
 import PatinaClient
-import PatinaProtocol
+import PatinaCore
 import PatinaWeb
 
 /// Where a check connects to: `10.0.0.1:80`, `[::1]:80`, `db.example:80`; without a host it is this one.

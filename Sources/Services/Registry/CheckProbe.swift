@@ -1,6 +1,6 @@
 import PatinaAccess
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 import PatinaWeb
 

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// When a check looks: soon for the first time, and from then on so that those which began together do not go on together.
 struct CheckRhythm {

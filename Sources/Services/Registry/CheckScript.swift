@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 
 /// Runs a program that says how something is.
 enum CheckScript {

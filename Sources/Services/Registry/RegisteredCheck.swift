@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A check of this host, and how it went so far.
 struct RegisteredCheck {

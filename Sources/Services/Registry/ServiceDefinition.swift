@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// A service of this host, in the form in which Consul's clients register it.
 public struct ServiceDefinition: Hashable, Sendable {

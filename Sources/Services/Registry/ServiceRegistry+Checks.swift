@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Running checks, and what becomes of what they find.
 extension ServiceRegistry {

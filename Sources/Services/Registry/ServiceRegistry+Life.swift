@@ -2,7 +2,7 @@ import Glibc
 import PatinaAccess
 import PatinaIO
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The beginning and the end.

@@ -1,5 +1,5 @@
 import PatinaAccess
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Keeps the rows of this host as it is registered here, whatever becomes of them: a crash between file and tables, a write that failed, a

@@ -2,7 +2,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaJSON
 import PatinaLogging
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The services that were registered at this host, without any Consul: keeps their definitions in a file, runs their checks, and writes the

@@ -1,5 +1,5 @@
 import PatinaJSON
-import PatinaProtocol
+import PatinaCore
 
 /// A row that is written or deleted.
 struct ServiceRowChange: Sendable {

@@ -1,5 +1,5 @@
 import PatinaAccess
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The tables in which services are found.

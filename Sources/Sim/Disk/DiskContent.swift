@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// All files of a disk as they are stored, and the names whose removal is not safe yet.
 struct DiskContent {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// The VFS through which SQLite sees one simulated disk. Registered as long as it lives.

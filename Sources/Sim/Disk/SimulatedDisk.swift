@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// A disk in memory with a SQLite VFS of its own: it knows what was synced, and can lose the rest.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a disk holds of one file: what is safe, and what was written since and may be lost with the power.
 package struct StoredFile {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What this database cannot know of the rows of a table: it dropped a part of them, forgot that some were deleted, or caught
 /// up after its peers had forgotten that.

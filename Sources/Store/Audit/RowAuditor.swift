@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reads rows for an audit: from the tables themselves, with what their clocks say of them. Works on any connection, within a snapshot.
 struct RowAuditor {

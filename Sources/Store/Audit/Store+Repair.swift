@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Brings a row to what an audit has found at most other nodes, with its clock, unless it was written meanwhile.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Backups of a database file, and databases from backups. `docs/guides/backup.md` says what is promised.
 public enum Backup {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Backup {
     /// When the newest transaction was written that a database has, in nanoseconds since 1970; nil when it has none.

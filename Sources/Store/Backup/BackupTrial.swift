@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Validates a backup before it replaces anything: opens a scratch copy as an agent would, and verifies that copy.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The first block of a copy: what the numbers in the others stand for.
 struct CopyHead {

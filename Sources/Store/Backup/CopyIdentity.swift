@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The identity of a copied database: taken out, so that two databases never write as one actor, and put in again.
 ///

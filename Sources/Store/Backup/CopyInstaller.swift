@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes the records of a copy into their tables, within the open transaction, with the numbers that sites, tables and columns have
 /// here. The copy is a stranger's word: every record is read, and none is stored that the store would take for damage later.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes what the complete versions of a database have left, as of one snapshot, to a spool: step by step, in memory that does not grow
 /// with the database. What is local to the node is never read.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
 package final class CopySource {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A copy that is given or taken, as *blocks*: a length, a kind with its records, and a fingerprint of all blocks so far
 /// (`docs/internals/snapshot-transfer.md`).

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Copies a database page by page, in steps, in one read transaction of the source and one write transaction of the destination: whoever
 /// reads the destination sees what was there until the last step commits, and then the copy.

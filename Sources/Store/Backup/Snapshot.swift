@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A consistent copy of a database without an identity, handed out in pieces: what a backup over a stream is made of.
 ///

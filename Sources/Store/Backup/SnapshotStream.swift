@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// What stands before the bytes of a snapshot in a stream or a file: how many there are, and their fingerprint. With it, whoever reads the
 /// stream knows whether all of it has come, and unharmed.

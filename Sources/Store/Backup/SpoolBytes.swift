@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Bytes that grow at the end and may be forgotten at the beginning. The latest are in memory; the others are in a file beside the database
 /// that has no name, so that nothing is left of it however the process ends. No error is fatal: nothing is wrong with the database then.

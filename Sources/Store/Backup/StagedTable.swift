@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A table out of sight that takes the rows and clocks of a copy while the rest is still on its way, and gives its pages to the replicated
 /// table in the end (`docs/internals/snapshot-transfer.md`).

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The copies that a store has in hand.
 struct StoreCopies {

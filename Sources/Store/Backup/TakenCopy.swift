@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A copy while it comes. The rows of its large tables go to `StagedTable`s, a short transaction at a time, so that the link does not rest
 /// while they are written and local transactions wait for neither. All other blocks wait in a spool for the transaction that installs it.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The tables that say what is known of every actor's versions. They change in the transaction that changes the rows.
 enum Bookkeeping {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The cluster that an operator has put a running node into. It stands in `__patina_meta`, and so in backups.
 ///

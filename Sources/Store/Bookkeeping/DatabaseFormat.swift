@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The layout of our tables in a database, and what brings an older one up to date.
 enum DatabaseFormat {

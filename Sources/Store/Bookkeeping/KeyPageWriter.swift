@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes the key list of a version while its rows are merged in the order of their sequence numbers, in pages as soon as it is too long
 /// for a list (`KeyPages`).

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The key list of a version with very many rows, cut into pages that can be entered at a sequence number.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// What is known of versions and not in the database, for whoever reads beside the connection that writes.

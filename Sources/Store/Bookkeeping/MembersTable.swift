@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// `__patina_members`: what the node knows of every member, for queries. Local to this database, and written by nobody else.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Versions that are complete although nothing of them was written, because nothing of them won: known in memory, and written to
 /// `__patina_ledger` with the next merge that writes anything, or after a while. A crash in between loses nothing but the knowledge: sync

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The actors that clock records name by small numbers. A number is never given to another actor.
 final class SiteTable {

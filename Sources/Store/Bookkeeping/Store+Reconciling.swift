@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What came of an operator's wish to have a buffered version merged.
 package enum BufferedOutcome: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How far the ranges in `__patina_ledger` lag behind the ledger in memory. They may, because that spares most transactions a page:
 /// versions past the written ranges are found by their rows when the database is opened, and those without rows are postponed.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What the open transaction has done to replicated rows so far, event by event, exact under every kind of rollback.
 ///

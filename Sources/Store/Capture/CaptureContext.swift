@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite's callbacks see of a store: the capture buffer, the tables, and what is allowed at the moment.
 final class CaptureContext {

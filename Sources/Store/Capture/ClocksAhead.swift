@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The clocks that the next few events of a transaction ask for, read in one statement: starting and ending a statement costs SQLite more
 /// than reading a row of a few bytes. What the overlay has an opinion about is left to `ClockTables.read`.

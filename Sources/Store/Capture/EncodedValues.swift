@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension HookValue {
     /// The bytes of a text or blob; 0 for anything else.

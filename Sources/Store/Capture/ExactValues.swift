@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite's hook shows inexactly, or not at all, as the rows have it: whole numbers over 2^53 that arrive as REAL in a key
 /// (`HookIndexes.oldReadsAsReal`), where nothing tells them from their neighbours, and the column for which it shows the rowid

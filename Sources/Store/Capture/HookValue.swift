@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A value that the preupdate hook sees. The bytes belong to SQLite and live until the hook returns.
 enum HookValue {

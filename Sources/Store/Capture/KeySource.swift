@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Makes up keys for rows that were inserted without one, and that no other node makes up.
 ///

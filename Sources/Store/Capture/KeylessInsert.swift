@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// An INSERT into a table with an INTEGER PRIMARY KEY that may leave the key to the database.
 ///

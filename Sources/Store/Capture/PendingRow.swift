@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What the open transaction makes of one primary key: the state that its events add up to.
 struct PendingRow {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What the store takes for granted about SQLite and SQLite does not promise: tried out once in each process, before a database is opened.
 struct SQLiteHabits: Hashable {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite did with a few rows in a database in memory; `SQLiteHabits` judges it.
 struct SQLiteTrial: Hashable {

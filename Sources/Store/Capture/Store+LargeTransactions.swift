@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Large transactions are turned into a version part by part: a part's clocks are written and its chunks built, and its rows are forgotten
 /// before the next part is looked at. What is in memory meanwhile grows with what was captured, and hardly more.

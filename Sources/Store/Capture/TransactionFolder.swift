@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Replays the events of a transaction in order, cell by cell, as cr-sqlite's triggers would have applied them.
 struct TransactionFolder {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Stores the clocks of a folded transaction and builds its chunks from the capture buffer, without reading anything back.
 struct TransactionWriter {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Earlier builds read the key of a row as NULL where an INTEGER PRIMARY KEY stands behind a virtual column: nothing that was written to
 /// such a table reached another node, and most of its rows have no clock record, or the last one's. So what this node wrote is sent once

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// What commits have done to each replicated table since the store was opened. Any thread may look, and none waits for a transaction.

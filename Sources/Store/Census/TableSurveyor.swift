@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Counts the rows of tables and measures their pages, in steps of a few milliseconds, each a read of its own: however large a table is,
 /// the write-ahead log is never held back for long. One thread at a time.

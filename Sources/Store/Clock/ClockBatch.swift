@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Clock records of one table on their way to it, many in one statement: starting and ending a statement costs SQLite several times what
 /// it costs to write a row.

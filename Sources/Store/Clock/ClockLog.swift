@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a local version did to clocks and tombstones, as stored with the version until it is folded into their tables.
 ///

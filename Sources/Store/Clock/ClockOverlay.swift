@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// What local versions did to clocks and tombstones since these were last brought into their tables: newer than the tables, and in
 /// the way of every look at them (`ClockTables`).

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The clock of one live row as it is stored, one blob a row:
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The clocks and tombstones as they are now: the only way to them. What the overlay says comes first, then the tables.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The rows that a version touched, as stored with the version, so that the version can be served again:
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The clocks as a reading connection sees them. The writing one may have changed the schema or met new actors since the last look.
 final class ReaderClocks {

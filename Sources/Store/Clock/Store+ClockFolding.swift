@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension ClockTables {
     /// Brings everything that the overlay holds into the tables, in the order of their pages, within the open transaction. Costs about a

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A dump and restore numbers the rows of a table without INTEGER PRIMARY KEY anew, and VACUUM may. Clock records and key lists know such
 /// rows by their old numbers; the hash that each record carries tells whose it is.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A table with rows about each actor, which are found by the actor.
 final class ActorTable: ComputedTable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// `NAME__crsql_clock`: what `crsql_changes` has of one table, with keys and actors by their numbers in `NAME__crsql_pks` and
 /// `crsql_site_id`.

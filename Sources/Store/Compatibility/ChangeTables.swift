@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// `crsql_changes`: every cell and sentinel that is the last word on its row, as cr-sqlite shows them.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A table that a connection shows and no file has: its rows are worked out when a statement asks for them.
 protocol ComputedTable: AnyObject {

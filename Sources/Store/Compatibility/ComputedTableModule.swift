@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite calls for a `ComputedTable`: one module for all of them.
 enum ComputedTableModule {

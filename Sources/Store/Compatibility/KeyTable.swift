@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// `NAME__crsql_pks`: the primary keys of all rows that a table has or had, deleted ones included.
 final class KeyTable: ComputedTable {

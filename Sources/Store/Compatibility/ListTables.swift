@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// `generate_series(start, stop, step)`: whole numbers, `stop` included. With a negative step they go down, whichever end comes first.
 final class SeriesTable: ComputedTable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// What `__corro_members` shows beyond the rows of `__patina_members`. A running node knows it, and no file has it.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The tables that programs written for Corrosion read, on a connection that reads (`docs/reference/compatibility.md`).
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A table whose rows are those of a query.
 final class SelectedTable: ComputedTable {

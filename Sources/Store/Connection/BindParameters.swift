@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Statement {
     /// Binds the parameters without copying them: this statement has to outlive their use, until the compiled one is cleared.

@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// One SQLite connection with its caches of compiled statements. One thread at a time.
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// A compiled statement of one connection. Finalized with its last reference.
 package final class PreparedStatement {

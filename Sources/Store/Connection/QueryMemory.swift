@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Bounds what SQLite takes for the queries and transactions of users, all of them together: sorts, aggregates, values on their way.

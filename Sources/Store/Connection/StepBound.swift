@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Ends statements that take too many of SQLite's instructions, with `StoreError.interrupted`. It reads no clock, so that a simulation
 /// ends the same statement in every run. For the thread of the connection, which has to be open.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a database stores that was computed by SQL expressions: expression indexes, partial indexes, indexes on generated columns, and
 /// stored generated columns. Patina's own tables are left out, because they call no functions.

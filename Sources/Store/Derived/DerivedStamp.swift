@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Records in `__patina_meta` which code computed the database's derived data. Without a stamp, that data is rebuilt.
 ///

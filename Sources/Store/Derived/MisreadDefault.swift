@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A column whose default SQLite reads wrongly from a record that lacks the column (`DefaultValues.suitsShortRecords`).
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What the store has found out about its derived data since it was opened.
 struct DerivedState {

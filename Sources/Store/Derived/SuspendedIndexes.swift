@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Indexes that were dropped because they could not be rebuilt. A stale index gives wrong answers, and SQLite cannot delete a row whose
 /// index entry raises an error. Their definitions wait in `__patina_meta` until they can be created again.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The changes of the last commits as they are kept in the database, written with the commits themselves: so that programs which follow all
 /// changes miss none, whatever stops them or the node.

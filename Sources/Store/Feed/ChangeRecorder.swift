@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Notes the rows of followed tables that the open transaction changes, whoever wrote them: a client, a peer, or the store itself.
 ///

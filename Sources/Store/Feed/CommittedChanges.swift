@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a commit changed in the tables that somebody follows: each row before and after, in the order in which it happened.
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The connection on which followed queries are run: it reads committed data in snapshots, and has tables of its own beside them.
 ///

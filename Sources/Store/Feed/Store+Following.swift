@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Begins to note what the open transaction changes, in the tables that are followed at this moment.

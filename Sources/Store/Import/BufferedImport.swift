@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Hands the changes that Corrosion had buffered to a store as chunks, which merges the versions that are whole and keeps the pieces of the
 /// others. From a change on that it cannot place, a version stays missing and is asked of other nodes.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What Corrosion knew beside the rows: which versions of whom it had, its members, and its cluster.
 struct CorrosionBooks {

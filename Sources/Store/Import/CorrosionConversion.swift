@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Turns a copy of a database of Corrosion, which nobody else knows of, into one of ours. The rows stay where they are.
 struct CorrosionConversion {

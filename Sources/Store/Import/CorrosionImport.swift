@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Takes databases of Corrosion over with their history; `docs/guides/existing-databases.md` says what is promised.
 ///

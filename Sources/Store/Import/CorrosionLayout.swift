@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How a database of Corrosion keeps its clocks: which of cr-sqlite's tables are to be believed, and whom their numbers mean.
 struct CorrosionLayout {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reads the rows and the deletions of one table with their clocks, one at a time, from either layout of cr-sqlite. Writes nothing.
 struct CorrosionRows {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What is in a database of Corrosion, and so what taking it over does. Comes of reading every row and clock as that will.
 package struct CorrosionSurvey: Sendable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What stands for the key of a deleted row of which cr-sqlite 0.18 has kept a hash alone: the packed key (NULL, hash), which no row has.
 ///

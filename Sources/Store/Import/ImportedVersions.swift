@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Gives the versions that imported clocks name their rows and key lists. Clocks come row by row and lists go version by version, so what
 /// each version has of each row is noted in a table, which SQLite sorts. Within one transaction.

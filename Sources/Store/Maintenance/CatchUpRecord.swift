@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a store with a tombstone retention knows about the completeness of its history. Times are nanoseconds since 1970.
 struct CatchUpRecord {

@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Moves what the write-ahead log holds into the database, on a connection of its own: while it works, the writer and readers go on.
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// A log that ends before what was moved from it into the database, or that belongs to another one: read together, the two are of different
 /// times.

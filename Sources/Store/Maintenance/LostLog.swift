@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A write-ahead log that was deleted or left behind after its process had been killed: what was written last was in it alone.
 enum LostLog {

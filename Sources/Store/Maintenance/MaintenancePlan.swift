@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How often the writer does what nobody waits for.
 public struct MaintenanceConfiguration: Hashable, Sendable {

@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Notices when somebody writes into the open database's file past SQLite, as `cp` and `truncate` do. Its name still leads to it, and

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What a store does when nobody waits for it.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {

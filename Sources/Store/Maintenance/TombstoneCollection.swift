@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Where a pass over the tombstones stands.
 struct TombstonePass {

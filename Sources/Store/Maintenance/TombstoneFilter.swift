@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The condition of a `TombstoneRule`. It sees what Corrosion's reaper shows it: a row each of `NAME__crsql_pks` and `NAME__crsql_clock`.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Which deletions of one table are forgotten, and when. All nodes need the same rules; `docs/internals/tombstones.md` says why.
 public struct TombstoneRule: Hashable, Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Reads from bytes that stay where they are. Nil, whatever the bytes, where there is nothing valid to read.
 struct ByteCursor {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The written value of a cell whose column does not show it as it was written.
 struct HeldCell {

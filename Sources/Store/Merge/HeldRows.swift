@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What versions did to rows that cannot exist here: their key is none that the table can hold as it is, or the table refuses the row even
 /// with its defaults. Each change lies here as it came. It is served with its version, and merged once the schema lets it.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How much was written somewhere that no table here takes. In memory, and equal to what is on disk.
 struct HeldTotals: Hashable {

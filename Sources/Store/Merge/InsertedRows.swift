@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A version all of whose rows were inserted whole into one table, as its chunks have them: the most common large version by far. Only the
 /// places of the rows are noted; keys and values go from the chunks' bytes straight into the statements.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Whether a table can hold a key of another node as it is, so that SQLite finds the row by it again.
 enum KeyFit {

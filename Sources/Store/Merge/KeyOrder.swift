@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Where the values of a peer's keys belong, whose primary key names its columns in another order than ours.
 struct KeyOrder {

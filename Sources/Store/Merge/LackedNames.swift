@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What other nodes have dropped, and is wanted here. Whoever has kept it completes the versions that lack it. Where nobody has, because
 /// all have dropped it and made it anew, they would wait for ever: so after a while they are taken as they are.

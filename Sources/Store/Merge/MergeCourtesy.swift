@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Lets a long merge give way to those who wait to write.
 ///

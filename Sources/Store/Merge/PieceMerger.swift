@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension ApplyBatch {
     /// Versions of fewer pieces than this are put together, which is simpler, and reads each only once.

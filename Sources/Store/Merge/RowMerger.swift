@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Why a version could not be merged.
 enum MergeFailure: Error {

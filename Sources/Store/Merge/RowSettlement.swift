@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Brings a row as near as its table lets it to what was written to it, and holds what the table does not take.
 ///

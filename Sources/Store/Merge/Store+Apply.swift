@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Merges or buffers the chunks of a group and notes its empty versions, all in one transaction.

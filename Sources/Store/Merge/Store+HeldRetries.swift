@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Where a pass over what no table takes as it is stands.
 struct HeldCursor {

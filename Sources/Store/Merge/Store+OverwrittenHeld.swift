@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a local transaction makes of values that wait: those that it overwrites, or whose row it deletes, are waited for by nobody.
 extension Store {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Bytes of the chunks that are buffered, or more: what became complete is taken off when it matters.
 struct BufferedBytes {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Reduced and empty versions are correct only together with the versions that overwrote them (`docs/internals/merging.md`, "Catching up").
 extension Store {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Versions that wait for the schema. Their chunks are buffered like those of versions in part, so that the ledger knows that they are
 /// here: sync does not bring them again, and others can have them from us, byte for byte. What they wait for is a table or column that

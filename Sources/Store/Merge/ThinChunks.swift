@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension ApplyBatch {
     /// What is to be kept of a chunk that accounts for a part of its range only: a range has one place. If a chunk is there from a peer

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What holds for changes and deletions that are far apart in time, once tombstones are removed after `retention`.
 ///

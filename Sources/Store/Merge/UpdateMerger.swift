@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Merges `UpdatedRows` from the bytes of their chunks where column versions alone decide: the row is there, with the same causal length,
 /// and no cell meets one of its own column version. Each other row is decoded and left to the `RowMerger`, with the same outcome.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A version that does nothing but change cells of different rows of one table, as its chunks have them. As with `InsertedRows`, only the
 /// places of keys and values are noted, and whatever is not plain, or not valid, makes the initializer return nil.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The chunks of one version, put together: rows in the order of their first sequence number, numbered as the local tables are.
 struct AssembledVersion {

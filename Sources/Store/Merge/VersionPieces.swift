@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Which buffered pieces fit the schema and have their rows in order, so that they can be merged one after the other. It is found out when
 /// a piece comes, because nobody can write while the last one has all of them merged.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a store knows of paused tables. All names are in small letters.
 struct PauseState {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension MemberFeatures {
     /// Keeps back what others write to a table that is paused.

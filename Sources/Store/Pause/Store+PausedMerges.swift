@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Merges where tables may be paused. A version that touches such a table waits like one for which the schema lacks a table.
 extension Store {

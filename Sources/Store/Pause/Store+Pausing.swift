@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The switch that keeps all nodes from merging what others write to a table (`docs/guides/pause-a-table.md`).
 extension Store {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How a store merges after earlier merges have crashed the process.
 package struct MergePolicy: Hashable, Sendable {

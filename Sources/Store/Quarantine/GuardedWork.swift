@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A unit of work that can be blamed for a crash (`docs/internals/quarantine.md`). It is a few plain words, so that noting it allocates
 /// nothing and a signal handler can write it down.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
 extension Store {

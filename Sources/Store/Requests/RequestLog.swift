@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What transactions with a `RequestKey` did, written with them in one commit: who sends one again gets the same answer, also after a
 /// crash. It belongs to this node alone.

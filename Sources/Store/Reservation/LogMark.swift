@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// How far a write-ahead log has been moved into its database, kept beside the database (`ReservationFile`).
 ///

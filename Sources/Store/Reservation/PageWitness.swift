@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Some pages of the database as a write-ahead log found them when it began, kept beside the `LogMark`. They can prove that the log belongs
 /// to another database: SQLite puts any log over any file.

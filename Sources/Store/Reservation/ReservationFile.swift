@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The file that holds the reservation, `PATH.reservation` beside the database.
 ///

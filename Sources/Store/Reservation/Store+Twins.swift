@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Two databases with one identity: somebody has copied a machine, or a file. Both give out the same version numbers, so that nobody asks
 /// the one for what the other has. When they meet, each writes what it wrote since the copy under new numbers, and the one that started

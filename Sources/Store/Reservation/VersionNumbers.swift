@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The numbers of our own versions, none of which is ever given out twice (`docs/internals/version-numbers.md`).
 ///

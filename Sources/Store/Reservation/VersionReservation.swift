@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The promise that no version number of an actor above `versions` was ever given out, kept beside the database.
 ///

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// As `transact`, for the bearer of a token.

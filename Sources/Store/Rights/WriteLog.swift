@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Who wrote how many rows of which table, written with each local version in one commit. It has no values, and belongs to this node alone.
 struct WriteLog {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The local versions that the rows of tables became which were there before.
 public struct AdoptedRows: Hashable, Sendable {

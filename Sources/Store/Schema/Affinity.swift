@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite does to a value that is stored in a column. Source: sqlite.org/datatype3.html, section 3.1.
 enum Affinity {

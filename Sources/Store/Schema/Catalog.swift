@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The replicated tables of a database, as one connection uses them. Made anew whenever the schema changes.
 final class Catalog {

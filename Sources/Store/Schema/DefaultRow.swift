@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Finds out whether a row of defaults can exist in a table. Merging needs that: parts of a row may arrive before others.
 ///

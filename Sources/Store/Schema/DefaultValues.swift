@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What a column holds in rows in which it was never written: the same on every node, whenever that got the row or the column.
 struct ColumnDefault: Hashable {

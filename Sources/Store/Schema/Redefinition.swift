@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The text of a declaration that can replace the text of an existing table while its records and indexes stay as they are.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension TableBench {
     /// Makes an index that names a column twice anew, without the second time, which orders nothing. SQLite (3.40.1 and others) finds no

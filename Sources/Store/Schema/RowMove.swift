@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The rows of a table on their way into the one that takes its place, under the same rowids or keys, so that their clocks still fit.
 struct RowMove {

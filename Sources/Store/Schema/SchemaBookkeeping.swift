@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The tables that remember what a schema has had, and what waits for a schema to come. `docs/guides/schemas.md` has the design.
 enum SchemaBookkeeping {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Gathers what is wrong in schema files, and what has to stand there instead.
 struct SchemaFaults {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What SQLite knows of the tables of a database. The list of all tables and indexes is read once, because SQLite finds a name in it by
 /// looking at each entry. True until the schema changes.

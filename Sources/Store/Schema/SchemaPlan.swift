@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What has to be done to a database so that it has the declared tables. What would lose data is planned only when it is allowed.
 struct SchemaPlan {

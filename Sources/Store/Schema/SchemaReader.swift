@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A declared table with its indexes, before it is judged.
 struct TableDraft {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What a table must be like to be replicated; `docs/guides/schemas.md` says why. Finds what is not so, and mends the text where that is
 /// possible.

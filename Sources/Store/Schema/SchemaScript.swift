@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// What schema files declare. Nothing of them is run but CREATE TABLE and CREATE INDEX, in an empty database, one table at a time.

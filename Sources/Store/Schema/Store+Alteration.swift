@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Changes of a table that is there.
 extension Store {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Tables that agents make unasked. A schema file that comes later may declare them otherwise, and is refused whatever would lose data, as
 /// for every table: nobody can tell a table that an agent has made from one that a file has declared in the same words.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Changes of the schema that lose data on this node. What goes is put out of sight under a name of ours, which costs the same however
 /// large it is; `upkeep` clears it away in bounded steps.

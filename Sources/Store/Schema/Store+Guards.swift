@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What a replicated table has beside itself: clock records, tombstones, and guards against writers that are not us.
 extension Store {

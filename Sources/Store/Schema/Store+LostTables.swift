@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Replicated tables that another program has renamed or dropped: SQLite lets nobody forbid that.
 extension Store {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Brings the database's tables in line with schema files, in one transaction: creates tables, adds columns, creates, replaces and

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What one step of `Store.upkeep` did.
 public struct StoreUpkeep: Hashable, Sendable {

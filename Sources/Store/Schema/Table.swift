@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How a table's clock records find their rows.
 enum Keying: Int, Hashable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What has to be done to a table so that it is as it is declared.
 struct TableChange {

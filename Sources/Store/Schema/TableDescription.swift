@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What is known of a replicated table without a look at its rows: the same in every database with the same schema.
 struct TableDescription: Sendable {

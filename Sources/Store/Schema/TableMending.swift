@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// An empty database to try things out in, one table at a time: what that costs does not depend on how many tables a schema has.
 struct TableBench {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A table as SQLite describes it: what schema files are compared by.
 struct TableShape: Hashable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension DatabaseLook {
     /// Bytes of chunks that are in memory at a time.

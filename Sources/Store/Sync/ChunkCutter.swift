@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Cuts the rows of one version into chunks of about `Limits.chunkBytes`, at cells where a row is larger.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a version that is here may lack, because it was dropped here, or at the node that it came from.
 struct ThinVersions {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Serves versions to peers that lack them, from a consistent snapshot. Works on any connection to the database.
 struct VersionReader {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The rows that still hold something of one version, in the order of its sequence numbers. Only their places and what their clocks say
 /// of the version are kept in memory; values are read when their chunk is built.

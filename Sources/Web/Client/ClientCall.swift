@@ -1,5 +1,5 @@
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 
 /// One request of an `AsyncHTTPClient` and its answer, as the loop sees them.
 ///

@@ -1,6 +1,6 @@
 import Glibc
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 
 /// A client's socket on an event loop: sends one request at a time and passes on what comes.
 ///

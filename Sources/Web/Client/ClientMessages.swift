@@ -1,5 +1,5 @@
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 
 /// A request that this program sends. The host, the length and the connection are added.
 ///

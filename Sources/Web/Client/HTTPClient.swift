@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Sends requests over HTTP/1.1 and waits for the answers on the calling thread: for programs that do one thing at a time.
 public struct HTTPClient: Sendable {

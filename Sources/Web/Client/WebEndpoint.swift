@@ -1,6 +1,6 @@
 import Glibc
 import PatinaIO
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Where a client finds a server, and how it speaks to it.

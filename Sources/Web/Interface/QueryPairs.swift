@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The parameters behind the question mark of a request, as forms write them.
 public struct QueryPairs: Sendable {

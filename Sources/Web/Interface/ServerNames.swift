@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The names under which a server is called that listens on loopback, where no name leads but those that somebody made up for it.
 ///

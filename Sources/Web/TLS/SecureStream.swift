@@ -1,6 +1,6 @@
 import CGnuTLS
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// TLS on a connected socket, which stays its owner's. Waits only when the socket does.

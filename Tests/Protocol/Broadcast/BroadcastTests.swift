@@ -3,6 +3,7 @@
 
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite struct BroadcastTests {

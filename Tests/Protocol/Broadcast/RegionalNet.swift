@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Broadcast machines alone, in regions, with lists of members that a test makes. A link takes 1 ms within a region and 50 ms between two.

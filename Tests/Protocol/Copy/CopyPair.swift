@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// A sync machine that lacks a million versions, one that has them, and stores that do what the test says.

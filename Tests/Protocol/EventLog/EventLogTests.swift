@@ -5,6 +5,7 @@
 import Foundation
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite struct EventLogTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// What members say about themselves: the record, its way through a cluster, and who lies about it.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// One membership machine on the bench: events in by hand, outputs out for inspection.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// News about members, one transition a test: which claim wins, suspicion, refutation, joining, leaving, bounds.

@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// A cluster of membership machines over a simulated network, in virtual time. Deterministic: equal seeds, equal runs.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Slow members of a large cluster: how one says that it is behind, what it is spared, and what it does about that.

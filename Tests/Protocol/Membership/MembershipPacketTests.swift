@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// The bytes of membership's packets: the example of the document, round trips, later versions, and bad input.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// The parts of the membership machine that stand alone: probe order, update queue, round-trip estimate, configuration.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Probing, one transition a test: the direct way, the indirect ways, the reliable way, and the doubt in oneself.

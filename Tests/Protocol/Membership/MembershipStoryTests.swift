@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Whole clusters, from joining to dying. Virtual time, seeded network: `MembershipCluster`.

@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// A store without SQLite: the ledger and the chunks, and faults on demand.

@@ -4,6 +4,7 @@
 
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite("LostTail")

@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// A cluster that is told wild things by a peer that writes valid messages: identities, counters and ranges at their limits, answers that

@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Values that tests of broadcast, sync and the node have in common.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// A cluster of nodes with fake stores in one event heap: deterministic, without clocks, ports or threads.

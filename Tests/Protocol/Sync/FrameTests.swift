@@ -2,6 +2,7 @@
 
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite struct FrameDecoderTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Versions that the store refuses, again and again, beside new ones that it refuses for the first time.

@@ -4,6 +4,7 @@
 import Foundation
 import Testing
 
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 @Suite struct SyncCostTests {

@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// One sync machine with a context of the test's making, and what it wanted.

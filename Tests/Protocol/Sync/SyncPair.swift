@@ -1,3 +1,4 @@
+@testable import PatinaCore
 @testable import PatinaProtocol
 
 /// Two sync machines that talk until the client knows what to ask for.

@@ -1,0 +1,99 @@
+/// Storage work that a node asks for. The answer comes as `Event.stored` with the same token.
+public enum StoreOperation: Hashable, Sendable {
+    /// Merge or buffer chunks from peers, and note versions as empty, in one transaction.
+    case apply(chunks: [Chunk], empties: [EmptyVersions])
+    /// Read versions for a peer that syncs.
+    case read(ReadRequest)
+    /// Replace the persisted member list, from which a restarted node finds its peers.
+    case saveMembers([MemberRecord])
+}
+
+/// Matches a `StoreResult` to its operation. Never reused within a node's run.
+public struct StoreToken: Hashable, Sendable, Comparable {
+    public let number: UInt64
+    public init(_ number: UInt64) { self.number = number }
+    public static func < (left: StoreToken, right: StoreToken) -> Bool { left.number < right.number }
+}
+
+/// Which versions a peer lacks, and how much of them may be sent at once.
+public struct ReadRequest: Hashable, Sendable {
+    public var wants: [Want]
+    /// Stop before the chunk that would exceed this many body bytes, but send at least one.
+    public var byteLimit: Int
+    /// In place of versions: the rows that an audit asks for, of its own store or of a peer's.
+    package var audit: AuditTask? {
+        get { if case .task(let task)? = apart { task } else { nil } }
+        set { apart = newValue.map { .task($0) } }
+    }
+    /// In place of versions: a step of giving or taking a copy of the database.
+    package var copy: CopyTask? { if case .copy(let task)? = apart { task } else { nil } }
+    /// In memory of its own: every effect, and all that waits for its time in a simulation, has room for the largest operation.
+    private var apart: Apart?
+
+    private indirect enum Apart: Hashable, Sendable {
+        case task(AuditTask)
+        case copy(CopyTask)
+    }
+
+    package init(copy: CopyTask) {
+        self.init(wants: [], byteLimit: 0)
+        apart = .copy(copy)
+    }
+
+    public init(wants: [Want], byteLimit: Int) {
+        self.wants = wants
+        self.byteLimit = byteLimit
+    }
+
+    /// In the order in which they are to be served; within a want the highest version comes first.
+    public enum Want: Hashable, Sendable {
+        case versions(ActorID, ClosedRange<UInt64>)
+        case sequences(ActorID, version: UInt64, IntervalSet)
+    }
+}
+
+/// What became of a `StoreOperation`.
+public enum StoreResult: Hashable, Sendable {
+    /// The transaction committed. `changes` holds for the node's copy of the ledger; `refused` names chunks that were
+    /// malformed or do not fit the schema: they are not known, and may be offered again.
+    case applied(changes: [LedgerChange], refused: [RefusedChunk])
+    /// Chunks and empty versions for the peer; `remaining` is what the byte limit left over.
+    case read(chunks: [Chunk], empties: [EmptyVersions], remaining: [ReadRequest.Want])
+    case savedMembers
+    /// Nothing happened. The node may try again.
+    case failed(reason: String)
+}
+
+/// A chunk that the store did not take.
+public struct RefusedChunk: Hashable, Sendable {
+    /// What the node needs to know about a refusal. The raw values are written to event logs.
+    package enum Cause: UInt8, Hashable, Sendable {
+        /// The chunk is requested again after growing pauses.
+        case other = 0
+        /// The chunk has to wait for a schema or a paused table, and no more chunks are kept. It is requested again when that changes.
+        case noRoomToWait = 1
+        /// The peer had dropped what the chunk should have brought. Another peer may have it; otherwise the store takes the chunk as it
+        /// is after half a minute.
+        case incomplete = 2
+        /// The chunk changes a row whose deletion may have been forgotten. It is requested again after growing pauses.
+        case forgottenDeletion = 3
+        /// Merging the version crashed the process. It is requested again after `LedgerChange.schemaChanged`.
+        case quarantined = 4
+    }
+
+    public var id: ChunkID
+    /// For people; nothing depends on its wording.
+    public var reason: String
+    package var cause: Cause
+
+    public init(id: ChunkID, reason: String) { self.init(id: id, reason: reason, cause: .other) }
+
+    package init(id: ChunkID, reason: String, cause: Cause) {
+        self.id = id
+        self.reason = reason
+        self.cause = cause
+    }
+
+    /// False for an incomplete chunk, which has no cells that could have overwritten others.
+    package var mayHaveOverwritten: Bool { cause != .incomplete }
+}

@@ -1,0 +1,97 @@
+/// Upper bounds on the lists that a decoder accepts.
+package enum ListLimits {
+    /// Lists in one frame are refused beyond this, whatever our own limits for writing are: each entry costs a look at every
+    /// range that was asked for.
+    static let listLimit = 65_536
+    /// Ranges of one set of intervals are refused beyond this.
+    static let intervalLimit = 1_048_576
+}
+
+extension ByteReader {
+    /// A count of things of at least `least` bytes each: checked before memory is taken for what a peer merely claims.
+    package mutating func readListCount(
+        of what: StaticString, least: Int, limit: Int = ListLimits.listLimit
+    ) throws(MalformedInput) -> Int {
+        let count = try readCount(limit: limit, of: what)
+        guard count <= remaining / least else { throw MalformedInput("truncated: \(count) \(what) in \(remaining) bytes") }
+        return count
+    }
+
+    /// First version, then how many follow it.
+    package mutating func readVersionRange() throws(MalformedInput) -> ClosedRange<UInt64> {
+        let first = try readVarint()
+        let (last, overflow) = first.addingReportingOverflow(try readVarint())
+        guard first > 0, !overflow else { throw MalformedInput("a range of versions starts at 0 or exceeds 64 bits") }
+        return first...last
+    }
+
+    package mutating func readWants(limit: Int = ListLimits.listLimit) throws(MalformedInput) -> [ReadRequest.Want] {
+        let count = try readListCount(of: "wanted ranges", least: 19, limit: limit)
+        var wants: [ReadRequest.Want] = []
+        wants.reserveCapacity(count)
+        for _ in 0..<count {
+            let kind = try readByte()
+            let actor = try readActor()
+            switch kind {
+            case 0: wants.append(.versions(actor, try readVersionRange()))
+            case 1:
+                let version = try readVarint()
+                let sequences = try readIntervals()
+                guard version > 0, !sequences.isEmpty else { throw MalformedInput("a wanted piece of version 0, or of nothing") }
+                wants.append(.sequences(actor, version: version, sequences))
+            default: throw MalformedInput("a want of kind \(kind)")
+            }
+        }
+        return wants
+    }
+
+    /// Ascending ranges: for each the distance from the last one's end, then how many numbers follow its first.
+    package mutating func readIntervals(limit: Int = ListLimits.intervalLimit) throws(MalformedInput) -> IntervalSet {
+        let count = try readListCount(of: "intervals", least: 2, limit: limit)
+        var result = IntervalSet()
+        var next: UInt64 = 0
+        for index in 0..<count {
+            let (first, overflow) = next.addingReportingOverflow(try readVarint())
+            let (last, carry) = first.addingReportingOverflow(try readVarint())
+            guard !overflow, !carry, index == count - 1 || last < .max - 1 else { throw MalformedInput("intervals exceed 64 bits") }
+            result.insert(first...last)
+            next = last &+ 2
+        }
+        return result
+    }
+}
+
+extension ByteWriter {
+    package mutating func writeVersionRange(_ range: ClosedRange<UInt64>) {
+        writeVarint(range.lowerBound)
+        writeVarint(range.upperBound - range.lowerBound)
+    }
+
+    package mutating func writeWants(_ wants: [ReadRequest.Want]) {
+        writeVarint(UInt64(wants.count))
+        for want in wants {
+            switch want {
+            case .versions(let actor, let versions):
+                write(UInt8(0))
+                write(actor)
+                writeVersionRange(versions)
+            case .sequences(let actor, let version, let sequences):
+                write(UInt8(1))
+                write(actor)
+                writeVarint(version)
+                writeIntervals(sequences)
+            }
+        }
+    }
+
+    package mutating func writeIntervals(_ set: IntervalSet) {
+        writeVarint(UInt64(set.ranges.count))
+        var next: UInt64 = 0
+        for range in set.ranges {
+            writeVarint(range.lowerBound - next)
+            writeVarint(range.upperBound - range.lowerBound)
+            // Ranges never touch, so the next one starts two further on at the earliest.
+            next = range.upperBound &+ 2
+        }
+    }
+}

@@ -1,0 +1,20 @@
+/// What the machines look up of a member's attributes for every message, read once.
+struct MemberTraits: Hashable, Sendable {
+    var features: MemberFeatures = []
+    /// A hash of the name of its region, or of the one that it has found; 0 when it says none.
+    var region: UInt64 = 0
+
+    init() {}
+
+    init(_ attributes: MemberAttributes) {
+        features = attributes.features
+        guard let name = attributes[.region] else {
+            var found = ByteReader(attributes[.foundRegion] ?? [])
+            if found.remaining >= 8, let hash = try? found.readUInt64() { region = hash }
+            return
+        }
+        var hasher = Fingerprint.Hasher(seed: 0x7265_6769_6F6E)
+        name.withUnsafeBytes { hasher.combine($0) }
+        region = hasher.finish().low | 1
+    }
+}

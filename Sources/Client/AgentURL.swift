@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaWeb
 
 /// Where an agent's HTTP API is: `http://127.0.0.1:8080`, `https://db.example:8080`, below a path of a proxy, or `unix:/run/patina.sock`.

@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaWeb
 
 /// The addresses of a named host. Requests that come together ask the system's resolver once, and those of the next seconds not at all.

@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaWeb
 
 /// Asks the resolver for names, each once for all who want it at the same time. What finds no thread waits for one.

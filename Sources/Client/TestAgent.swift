@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 extension AgentClient {
     /// Runs `body` with a client of an agent that is started for it, for tests. The agent is alone, listens on a Unix socket, and goes

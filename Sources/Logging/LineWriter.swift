@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import Synchronization
 
 /// Writes finished lines to a descriptor on a thread of its own: one that takes nothing, like the pipe to a journal that hangs, holds up

@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// How a destination looked when its text was right, and what has become of it since.
 struct DestinationMark {

@@ -1,6 +1,6 @@
 import PatinaClient
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaRhai
 
 /// Follows the queries of a template, and asks anew each time it is rendered: what it shows is never older than the change that woke it.

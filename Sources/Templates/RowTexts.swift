@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaRhai
 
 /// `to_json` of a result: an array of rows, each an object or an array.

@@ -1,6 +1,6 @@
 import PatinaClient
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaRhai
 
 /// Answers the queries of a template while it is rendered.

@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// Where the text of a template goes, and the command that tells others of it. The destination is found anew each time, because links,
 /// mounts and directories change.

@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaRhai
 
 /// One template: read again when its file has changed, and rendered whenever asked.

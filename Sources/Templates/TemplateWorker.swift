@@ -1,6 +1,6 @@
 import PatinaClient
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaRhai
 
 /// What happens to templates, for whoever looks after them.

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// A request to the HTTP API.
 package struct AgentRequest: Hashable, Sendable {

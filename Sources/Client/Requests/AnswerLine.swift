@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// One line of an answer that is streamed.
 enum AnswerLine: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// What a request has the agent run.
 enum StatementBody: Hashable, Sendable {

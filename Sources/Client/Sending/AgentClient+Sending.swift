@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaWeb
 
 /// One attempt at one agent, and reads, which take as many as they need.

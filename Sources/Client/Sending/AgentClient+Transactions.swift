@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaWeb
 
 /// Sends a transaction until it is known what became of it. `docs/reference/errors.md` has every way in which that can end.

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// What happened to any row of any table. To go on in a later run, keep the `id` of the last event.
 public enum ChangeEvent: Hashable, Sendable {

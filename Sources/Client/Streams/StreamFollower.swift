@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaWeb
 
 /// Reads a stream, and connects again when it breaks.

@@ -1,7 +1,7 @@
 import PatinaClient
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaCore
 import PatinaWeb
 
 /// The Consul agent of this host, as far as it is read: its HTTP API.

@@ -1,6 +1,6 @@
 import PatinaClient
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// What happens to the copy of Consul's services, for whoever looks after the host.
 public enum ConsulEvent: Sendable, Hashable {

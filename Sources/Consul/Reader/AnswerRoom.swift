@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import Synchronization
 
 /// Bounds what long answers take: each is put together whole, one after the other, and kept until its client has it.

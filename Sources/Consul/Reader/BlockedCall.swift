@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaServices
 import PatinaWeb
 import Synchronization

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaServices
 
 /// Services, checks and hosts in the words of Consul's answers. What the tables cannot say has Consul's defaults.

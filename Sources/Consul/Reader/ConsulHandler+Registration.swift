@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaServices
 import PatinaWeb
 

@@ -1,7 +1,7 @@
 import PatinaClient
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaCore
 import PatinaServices
 import PatinaWeb
 

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaServices
 
 /// Finds the answers to the questions of Consul's API in the catalogue.

@@ -1,6 +1,6 @@
+import PatinaCore
 import PatinaIO
 import PatinaLogging
-import PatinaCore
 import PatinaServices
 import PatinaWeb
 

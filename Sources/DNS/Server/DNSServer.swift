@@ -1,7 +1,7 @@
 import Glibc
+import PatinaCore
 import PatinaIO
 import PatinaLogging
-import PatinaCore
 import PatinaServices
 
 /// Answers DNS queries over UDP and TCP on one port, from a thread of its own.

@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// One client over TCP: messages behind their lengths, one after the other.
 final class DNSStream {

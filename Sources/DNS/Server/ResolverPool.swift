@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// Asks the resolvers that were configured, one after the other, for what is not ours to say. Belongs to one event loop.
 final class ResolverPool {

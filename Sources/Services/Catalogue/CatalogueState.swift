@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// The rows of all services, checks and hosts, and what moves when one of them changes.
 ///

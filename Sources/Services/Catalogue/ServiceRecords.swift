@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// An instance of a service, as its row in `consul_services` says.
 public struct ServiceInstance: Hashable, Sendable {

@@ -1,8 +1,8 @@
 import PatinaAccess
+import PatinaCore
 import PatinaFeeds
 import PatinaIO
 import PatinaLogging
-import PatinaCore
 import PatinaStore
 
 /// Keeps a `ServiceCatalogue` as the tables are: it is told which rows change, and reads them.

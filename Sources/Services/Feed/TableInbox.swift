@@ -1,6 +1,6 @@
+import PatinaCore
 import PatinaFeeds
 import PatinaIO
-import PatinaCore
 import PatinaStore
 import Synchronization
 

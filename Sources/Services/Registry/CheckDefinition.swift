@@ -1,6 +1,6 @@
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaCore
 import PatinaWeb
 
 /// How an agent finds out whether something works, in the form in which Consul's clients write it.

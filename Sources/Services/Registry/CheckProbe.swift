@@ -1,6 +1,6 @@
 import PatinaAccess
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaStore
 import PatinaWeb
 

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// Runs a program that says how something is.
 enum CheckScript {

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 import PatinaStore
 
 /// What programs register for hosts on which no agent runs. Nobody checks it here: who registers it says how it is.

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// A service of this host, in the form in which Consul's clients register it.
 public struct ServiceDefinition: Hashable, Sendable {

@@ -1,8 +1,8 @@
 import Glibc
 import PatinaAccess
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaCore
 import PatinaStore
 
 /// The beginning and the end.

@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import PatinaStore
 
 /// The name of this host, under which its rows stand: it may be a new one, and others may have it too.

@@ -1,8 +1,8 @@
 import PatinaAccess
+import PatinaCore
 import PatinaIO
 import PatinaJSON
 import PatinaLogging
-import PatinaCore
 import PatinaStore
 
 /// The services that were registered at this host, without any Consul: keeps their definitions in a file, runs their checks, and writes the

@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// A row that is written or deleted.
 struct ServiceRowChange: Sendable {

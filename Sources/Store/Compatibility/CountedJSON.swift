@@ -1,5 +1,5 @@
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// Reads JSON for an SQL function, within the statement's memory budget and timeout. The memory counts until this object is released.
 final class CountedJSON {

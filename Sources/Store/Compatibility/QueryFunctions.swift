@@ -1,6 +1,6 @@
 import CSQLite
-import PatinaJSON
 import PatinaCore
+import PatinaJSON
 
 /// The functions that users of Corrosion know, for the connection that writes and for those that read.
 enum QueryFunctions {

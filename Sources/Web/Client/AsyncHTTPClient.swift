@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// Sends requests over HTTP/1.1 from an event loop, any number at once. Connections are kept for the next request to the same place.
 ///

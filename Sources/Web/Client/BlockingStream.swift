@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// A client's connection for a thread that may wait, over TLS or not.
 final class BlockingStream {

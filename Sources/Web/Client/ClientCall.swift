@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// One request of an `AsyncHTTPClient` and its answer, as the loop sees them.
 ///

@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// A client's socket on an event loop: sends one request at a time and passes on what comes.
 ///

@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// A request that this program sends. The host, the length and the connection are added.
 ///

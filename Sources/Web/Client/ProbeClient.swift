@@ -1,5 +1,5 @@
-import PatinaIO
 import PatinaCore
+import PatinaIO
 
 /// Finds out whether servers work. Each question goes over a new connection: one that is kept says only that some old one works.
 ///

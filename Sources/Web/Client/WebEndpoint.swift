@@ -1,6 +1,6 @@
 import Glibc
-import PatinaIO
 import PatinaCore
+import PatinaIO
 import Synchronization
 
 /// Where a client finds a server, and how it speaks to it.

@@ -1,7 +1,7 @@
 import Glibc
+import PatinaCore
 import PatinaIO
 import PatinaLogging
-import PatinaCore
 import Synchronization
 
 /// Serves HTTP/1.1 and HTTP/2 on one socket of an event loop, plainly (HTTP/2 with prior knowledge) or over TLS. Once started it lives

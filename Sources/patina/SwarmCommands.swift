@@ -35,7 +35,7 @@ struct SimSwarm: ParsableCommand {
     @Flag(help: "Go on after a failure.")
     var keepGoing = false
 
-    @Flag(help: "Prefer draws near those that reached new states. Failures are written to --out, or to a folder in runs.")
+    @Flag(help: "Draw more faults and more extreme values. Failures are written to --out, or to a folder in runs.")
     var guided = false
 
     @Option(
@@ -51,7 +51,7 @@ struct SimSwarm: ParsableCommand {
     @Flag(help: .hidden)
     var worker = false
 
-    /// For `make measure-guided`.
+    /// Has no effect. Older releases used it to ignore state coverage, and scripts may still pass it.
     @Flag(help: .hidden)
     var blind = false
 
@@ -70,7 +70,6 @@ struct SimSwarm: ParsableCommand {
         command.executable = Environment.executable
         command.directory = out
         command.isGuided = guided
-        command.isBlind = blind
         command.mutant = try mutant.map(SimRun.mistake)
         let ticker = Ticker()
         let report: SwarmReport
@@ -162,7 +161,7 @@ enum SwarmSummary {
     private static func lines(_ report: SwarmReport) -> [String] {
         var lines = ["\(report.runs) of \(report.count) seeds of \(report.scenario), from \(report.from); digest \(report.digest)", ""]
         if let guided = report.guidance {
-            lines += ["guided: \(guided.states) states; \(guided.discoveries) runs reached new ones, last run \(guided.lastDiscovery)", ""]
+            lines += ["guided: \(guided.states) fault states covered by \(guided.discoveries) runs; last new one in run \(guided.lastDiscovery)", ""]
         }
         if !report.coverage.isEmpty {
             var table = TextTable(columns: [("must happen in one seed", .left), ("seeds", .right)])

@@ -1,6 +1,6 @@
-// Goal: a guided swarm draws only what [swarm] allows, moves towards rare states, changes no run by watching it, and leaves each failure
-// as a file that fails again.
-// Method: the guide alone with states that the test makes up; short runs of the sample scenario.
+// Goal: a guided swarm draws only what [swarm] allows, soon tries every fault and chaos point, and saves each failure as a file that
+// fails again.
+// Method: the guide on its own, and short runs of the sample scenario.
 import PatinaProtocol
 import Testing
 
@@ -14,7 +14,7 @@ private let swarm = """
     chaos = { sites = "10%", fire = "10%" }
     """
 
-private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence { WorkerResult.Occurrence(check: name, count: count) }
+private func fired(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence { WorkerResult.Occurrence(check: name, count: count) }
 
 @Suite struct SwarmGuideTests {
     @Test("guided swarm: a loan changes one choice and no other, and all loans of a seed give its draw")
@@ -42,59 +42,35 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         }
     }
 
-    @Test("guided swarm: more of the same is new at each doubling, less never, and what few runs reach is worth more")
-    func census() {
-        var census = StateCensus()
-        let news = [3, 2, 1, 4, 7, 0].map { census.add([state("ledger gaps", $0)]).isNew }
-        #expect(news == [true, false, false, true, false, false] && census.count == 3)
-        let common = census.add([state("ledger gaps", 1)]).states
-        let rare = census.add([state("ledger writers", 1)]).states
-        #expect(census.rarity(of: rare) > 5 * census.rarity(of: common))
-        let unknown = census.add([state("weather fine", 1)])
-        #expect(!unknown.isNew)
-        _ = census.add((0..<1_100).map { state("count \($0)", .max) })
-        #expect(census.count == StateCensus.maximum)
+    @Test("guided swarm: each doubling of a count is a new state, and a lower count never is")
+    func coverage() {
+        var coverage = FaultCoverage()
+        let isNew = [3, 2, 1, 4, 7, 0].map { coverage.add([fired("crash", $0)]) }
+        #expect(isNew == [true, false, false, true, false, false] && coverage.states == 3)
+        let isOtherKindNew = coverage.add([fired("crash", 1), fired("pause", 1)])
+        #expect(isOtherKindNew && coverage.states == 4)
     }
 
-    /// The draws of a guide whose runs reach a state only where the path is narrow, and then each another one.
-    private func draws(isBlind: Bool) throws -> [Scenario] {
-        let scenario = try Sample.scenario(adding: swarm)
-        var guide = SwarmGuide(scenario: scenario, from: 1, isBlind: isBlind)
+    private func draws(_ scenario: Scenario) -> [Scenario] {
+        var guide = SwarmGuide(scenario: scenario, from: 1)
         return (UInt64(1)...64).map { seed in
             let lenders = guide.propose(seed: seed)
-            let drawn = scenario.drawn(seed: seed, loans: guide.loans(lenders, seed: seed))
-            _ = guide.learn(lenders, states: drawn.faults.contains { $0.kind == "mtu" } ? [state("count \(seed)", 1)] : [])
-            guide.weigh()
+            guide.remember(lenders)
             #expect(guide.corpusCount <= SwarmGuide.corpusMaximum)
-            #expect((drawn == scenario.drawn(seed: seed)) == (seed % SwarmGuide.plainInterval == 0))
-            return drawn
+            return scenario.drawn(seed: seed, loans: guide.loans(lenders, seed: seed))
         }
     }
 
-    @Test("guided swarm: draws move to where new states are, stay within their ranges, and soon have tried everything")
-    func moves() throws {
-        let (guided, blind) = (try draws(isBlind: false), try draws(isBlind: true))
-        let narrow = [guided, blind].map { $0.count { $0.faults.contains { $0.kind == "mtu" } } }
-        #expect(narrow[0] * 4 > narrow[1] * 5, "\(narrow)")
+    @Test("guided swarm: draws have more faults, stay within their ranges, and soon have tried everything")
+    func bolder() throws {
+        let scenario = try Sample.scenario(adding: swarm)
+        let (guided, plain) = (draws(scenario), (UInt64(1)...64).map { scenario.drawn(seed: $0) })
+        for index in guided.indices { #expect((guided[index] == plain[index]) == (UInt64(index + 1) % SwarmGuide.plainInterval == 0)) }
+        #expect(guided.flatMap(\.faults).count > plain.flatMap(\.faults).count)
         #expect(guided.allSatisfy { $0.links[0].model.loss <= 100_000 })
         #expect(Set(guided.prefix(10).flatMap(\.faults).map(\.kind)) == Set(DrawnFaultKind.names + ["partition"]))
         #expect(Set(guided.prefix(10).flatMap(\.chaos.points)) == Set(ChaosPoint.allCases))
         #expect(Set(guided.flatMap(\.chaos.often)) == Set(ChaosPoint.allCases.filter(\.onlyDivides)))
-    }
-
-    @Test("guided swarm: a value moves the way in which states get rarer", arguments: [true, false])
-    func slope(isRising: Bool) throws {
-        let scenario = try Sample.scenario(adding: "[swarm]\nvary = [\"link.*.loss 0..10%\"]")
-        var guide = SwarmGuide(scenario: scenario, from: 1)
-        let thousandths = (UInt64(1)...32).map { seed in
-            let lenders = guide.propose(seed: seed)
-            let loss = Int(scenario.drawn(seed: seed, loans: guide.loans(lenders, seed: seed)).links[0].model.loss / 100)
-            let far = isRising ? loss : 1_000 - loss
-            _ = guide.learn(lenders, states: (0...(far / 10)).map { state("count \($0)", 1) })
-            guide.weigh()
-            return far
-        }
-        #expect(thousandths.suffix(16).count { $0 > 667 } >= 10, "\(thousandths)")
     }
 
     @Test("guided swarm: what has no chance is never switched on")
@@ -124,31 +100,10 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         return command
     }
 
-    @Test("guided swarm: watching changes nothing of a run, and sees states of every kind")
-    func watching() throws {
-        let more = """
-            [[fault]]
-            id = "stop"
-            kind = "pause"
-            select = "node:1"
-            at = "6s"
-            for = "1s"
-
-            [chaos]
-            points = ["broadcast.push-skipped"]
-            """
-        let scenario = try Sample.scenario("run.duration=14s", "workload.0.keys={ dist = \"uniform\", n = 3 }", adding: more)
-        let (report, states) = StateWatcher.run(Simulation(scenario: scenario, seed: 1))
-        #expect(report == Simulation(scenario: scenario, seed: 1).run())
-        let names = states.map(\.check)
-        #expect(Set(names.compactMap { StateKind(state: $0) }) == Set(StateKind.allCases))
-        #expect(names.contains("overlap partition and pause") && names.contains("ledger gaps of a writer"))
-        #expect(names.contains("merge items: write that loses, crossing an own write"), "\(names)")
-        // With one writer and no fault nothing crosses, and nothing overlaps.
-        var calm = try Sample.scenario("run.duration=10s", "workload.0.at=node:0")
-        calm.faults = []
-        let few = StateWatcher.run(Simulation(scenario: calm, seed: 1)).states.map(\.check)
-        #expect(few.contains("merge items: write of a new row") && !few.contains { $0.contains("crossing") || $0.hasPrefix("overlap") })
+    @Test("guided swarm: a run reports how often its faults fired")
+    func faultCounts() throws {
+        let report = Simulation(scenario: try Sample.scenario("run.duration=14s"), seed: 1).run()
+        #expect(WorkerResult(report).faults == [fired("partition", 1)])
     }
 
     @Test("guided swarm: each failure is a file that is the very same run, and the report keeps the way to it")
@@ -183,7 +138,7 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
         #expect(#expect(throws: ScenarioError.self) { try part.run { _ in } }?.description.contains("another --from") == true)
     }
 
-    @Test("guided swarm: loans and states survive their lines, and a damaged line is no request")
+    @Test("guided swarm: loans and fault counts survive their lines, and a damaged line is no request")
     func lines() throws {
         for loans in [[], [SwarmLoan(choice: .max, seed: 0), SwarmLoan(choice: 1, seed: .max)]] {
             let request = WorkerRequest(seed: 7, file: "/a b/c,d.toml", draws: true, loans: loans)
@@ -193,8 +148,8 @@ private func state(_ name: String, _ count: UInt64) -> WorkerResult.Occurrence {
             #expect(WorkerRequest(line: "\(kind) 1 - /a") == nil)
         }
         var result = WorkerResult()
-        #expect(!result.line.contains("states"))
-        result.states = [state("merge \"a\"", 3)]
+        #expect(!result.line.contains("faults"))
+        result.faults = [fired("crash", 3)]
         #expect(try WorkerResult(line: result.line) == result)
     }
 }

@@ -132,7 +132,7 @@ def test_agent_that_dies_is_reported(workspace):
 def test_demo(workspace):
     """The demonstration runs to its end and prints its table: simulated beside live."""
     began = time.monotonic()
-    done = run([workspace.patina, "dev", "demo"], cwd=workspace.root, timeout=150, environment={"TMPDIR": str(workspace.directory)})
+    done = run([workspace.patina, "dev", "demo"], cwd=workspace.directory, timeout=150, environment={"TMPDIR": str(workspace.directory)})
     check(time.monotonic() - began < 150, "the demonstration takes too long")
     for words in ("simulated", "live", "propagation", "catch-up", "equal"):
         check(words in done.stdout.lower(), f"the demonstration does not say {words!r}\n{done.stdout}")

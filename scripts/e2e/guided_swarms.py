@@ -16,7 +16,7 @@ def test_jobs(workspace: Workspace) -> None:
 
     one = swarm("--guided", "--jobs", "1")
     check_equal(swarm("--guided", "--jobs", "3"), one, "the report of three jobs against that of one")
-    check(one["guided"]["discoveries"] > 1, f"runs that reached new states: {one['guided']}")
+    check(one["guided"]["discoveries"] > 1, f"runs that covered new fault states: {one['guided']}")
     unguided = swarm()
     check("guided" not in unguided and unguided["digest"] != one["digest"], f"without guidance: {unguided}")
     check(not (workspace.directory / "runs").exists(), "a swarm without a failure has left a folder")

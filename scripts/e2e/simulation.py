@@ -1,6 +1,10 @@
-"""The simulator through its command line: determinism, judgement, exit codes."""
+"""The simulator through its command line: determinism, judgement, exit codes.
+
+The runner keeps these tests in one process, so they share their runs: `first_run` and `seeded` execute each command once.
+"""
 
 import concurrent.futures
+import functools
 import json
 import pathlib
 import re
@@ -31,10 +35,8 @@ def simulate(workspace, scenario, *options, patina=None, expect=None, timeout=60
         [patina or workspace.patina, "sim", "run", scenario, *options], cwd=workspace.root, timeout=timeout, expect=expect)
 
 
-def report(workspace, scenario, *options, **how):
-    done = simulate(workspace, scenario, "--json", *options, **how)
-    check(done.returncode in (0, 1), f"{scenario} exits {done.returncode}: {done.stderr[-800:]}")
-    value = json.loads(done.stdout)
+def checked(scenario, done, value):
+    """Checks the form of a report, and that it agrees with the exit code of its run."""
     check(KEYS <= set(value), f"{scenario}: the report lacks {KEYS - set(value)}")
     check_equal(value["valid"], done.returncode == 0, f"{scenario}: valid against the exit code")
     check(re.fullmatch(r"[0-9a-f]{32}", value["trace_hash"]), f"{scenario}: trace hash {value['trace_hash']!r}")
@@ -43,16 +45,47 @@ def report(workspace, scenario, *options, **how):
     return value
 
 
-def summary(workspace, scenario):
-    """Runs a scenario as people do: the summary names the checks and the trace hash of the report that is written."""
-    out = workspace.directory / "-".join(scenario.parts)
+def report(workspace, scenario, *options, **how):
+    done = simulate(workspace, scenario, "--json", *options, **how)
+    check(done.returncode in (0, 1), f"{scenario} exits {done.returncode}: {done.stderr[-800:]}")
+    return checked(scenario, done, json.loads(done.stdout))
+
+
+def shared(function):
+    """Keeps a function's result for later tests. The workspace is not part of the key: all tests use the same executables."""
+    results = {}
+
+    @functools.wraps(function)
+    def once(workspace, *arguments):
+        key = tuple(map(str, arguments))
+        if key not in results:
+            results[key] = function(workspace, *arguments)
+        return results[key]
+
+    return once
+
+
+@shared
+def first_run(workspace, scenario):
+    """Runs a scenario as a user does, with its default seed and --out. Returns the report and everything that was printed."""
+    out = workspace.directory / "-".join(pathlib.Path(scenario).parts)
     done = simulate(workspace, scenario, "--out", str(out))
-    shown = done.stdout
-    value = json.loads((out / "report.json").read_text())
-    check_equal(value["valid"], done.returncode == 0, f"{scenario}: valid against the exit code")
+    check(done.returncode in (0, 1), f"{scenario} exits {done.returncode}: {done.stderr[-800:]}")
+    value = checked(scenario, done, json.loads((out / "report.json").read_text()))
     for word in [each["name"] for each in value["checks"]] + [value["trace_hash"], value["scenario"]]:
-        check(word in shown, f"{scenario}: the summary does not say {word}\n{shown}")
-    return value
+        check(word in done.stdout, f"{scenario}: the summary does not say {word}\n{done.stdout}")
+    return value, done.stdout + done.stderr
+
+
+@shared
+def seeded(workspace, scenario, seed):
+    """The report of `patina sim run SCENARIO --seed SEED --json`, which is never the process of `first_run`."""
+    return report(workspace, scenario, "--seed", str(seed))
+
+
+def report_of(workspace, scenario, seed):
+    """The report of one seed, from whichever run has it."""
+    return first_run(workspace, scenario)[0] if seed == declared_seeds(workspace, scenario)[0] else seeded(workspace, scenario, seed)
 
 
 def declared_seeds(workspace, scenario):
@@ -67,14 +100,13 @@ def declared_seeds(workspace, scenario):
 
 
 def test_scenarios(workspace):
-    """Every scenario holds, or fails as it must, with the first seeds that it names, and each seed gives another trace hash. Several
-    processes, debug and release, give the same one; of the longer scenarios each seed is run once."""
+    """Every scenario holds, or fails as it must, with the first seeds that it names, and each seed gives another trace hash. A second
+    process gives the same hash: the debug build for short scenarios, the release build for medium ones. Long ones run once."""
     # Hashing is randomised by default in every Swift process; nothing here switches that off.
     def one(scenario):
         fails = must_fail(workspace, scenario)
         must_be_missing = {name for name in fails if name.startswith("sometimes ")}
         seeds = declared_seeds(workspace, scenario)
-        first = summary(workspace, scenario)
         if "negative" in scenario.parts:
             seeds = seeds[:3]
         runs, missing = [], None
@@ -82,25 +114,27 @@ def test_scenarios(workspace):
             # Two tell enough, unless what must happen in one of them has not.
             if len(runs) >= 2 and missing == must_be_missing:
                 break
-            is_known = seed == seeds[0] and first["events"] > 12_000
-            value = first if is_known else report(workspace, scenario, "--seed", str(seed))
+            value = report_of(workspace, scenario, seed)
+            check_equal(value["seed"], seed, f"{scenario}: seed of the report")
             never = {each["name"] for each in value["checks"] if each["name"].startswith("sometimes ") and each["occurrences"] == 0}
             missing = never if missing is None else missing & never
             runs.append(value)
 
-        check_equal(runs[0]["trace_hash"], first["trace_hash"], f"{scenario}: trace hash of a second process")
         for seed, value in zip(seeds, runs):
             wrong = [each["name"] for each in value["checks"] if not each["valid"]]
             check_equal(value["valid"], fails == must_be_missing, f"{scenario} with seed {seed}: valid; violated: {wrong}")
         check_equal(missing, must_be_missing, f"{scenario}: in none of the seeds {seeds}")
 
-        others = runs[1:] or [report(workspace, scenario, "--seed", "987654321")]
+        others = runs[1:] or [seeded(workspace, scenario, 987654321)]
         check(runs[0]["trace_hash"] not in {each["trace_hash"] for each in others}, f"{scenario}: another seed gives the same trace hash")
         # A debug build takes minutes for the longest.
         is_long = runs[0]["events"] > 6_000 or runs[0]["bytes_delivered"] > 20 << 20
         if workspace.debug_patina and not is_long:
             debug = report(workspace, scenario, "--seed", str(seeds[0]), patina=workspace.debug_patina)["trace_hash"]
             check_equal(debug, runs[0]["trace_hash"], f"{scenario}: trace hash of the debug build")
+        elif runs[0]["events"] <= 12_000:
+            again = seeded(workspace, scenario, seeds[0])["trace_hash"]
+            check_equal(again, runs[0]["trace_hash"], f"{scenario}: trace hash of a second process")
 
     found = scenarios(workspace)
     check(len(found) >= 6, f"only {len(found)} scenarios")
@@ -138,7 +172,7 @@ def test_mutants(workspace):
     check(found, "no scenario names a mutant")
     listed = run([workspace.patina, "sim", "mutants", "--list"], cwd=workspace.root, expect=0, timeout=60).stdout
     for scenario in found:
-        check(report(workspace, scenario, "--seed", "1")["valid"], f"{scenario} fails without a mutant")
+        check(report_of(workspace, scenario, 1)["valid"], f"{scenario} fails without a mutant")
         for name in mutants(workspace, scenario):
             check(f"`{name}`" in listed, f"{scenario}: {name} is not listed")
         table = run([workspace.patina, "sim", "mutants", scenario, "--seeds", "500"], cwd=workspace.root, expect=0, timeout=900).stdout
@@ -172,20 +206,19 @@ def test_negative_scenarios(workspace):
         for name in must_fail(workspace, scenario):
             check(name in done.stdout + done.stderr, f"{scenario}: the swarm does not name {name}\n{done.stdout}")
     for scenario in [each for each in found if each not in vacuous]:
-        done = simulate(workspace, scenario, expect=1)
-        value = report(workspace, scenario)
+        value, shown = first_run(workspace, scenario)
+        check(not value["valid"], f"{scenario} passes")
         violated = [each["name"] for each in value["checks"] if not each["valid"]]
         expected = [name for name in must_fail(workspace, scenario) if not name.startswith("sometimes ")]
         check_equal(sorted(violated), sorted(expected), f"{scenario}: violated checks")
-        shown = done.stdout + done.stderr
         for name in violated:
             check(name in shown, f"{scenario}: the output does not name {name}\n{shown}")
         lines = [line.strip() for line in shown.splitlines() if "patina sim run" in line]
         check_equal(len(lines), 1, f"{scenario}: lines that reproduce the run\n{shown}")
         command = lines[0][lines[0].index("patina sim run"):].split()
-        check("--seed" in command, f"the line has no seed: {lines[0]}")
-        again = run([workspace.patina, *command[1:], "--json"], cwd=workspace.root, expect=1, timeout=300)
-        check_equal(json.loads(again.stdout)["trace_hash"], value["trace_hash"], f"{scenario}: trace hash of the reproduced run")
+        check_equal(command[3:], [str(scenario), "--seed", str(value["seed"])], f"{scenario}: the line that reproduces the run")
+        again = seeded(workspace, scenario, value["seed"])
+        check_equal((again["valid"], again["trace_hash"]), (False, value["trace_hash"]), f"{scenario}: the reproduced run")
 
 
 test_negative_scenarios.seconds = 300
@@ -267,6 +300,37 @@ def test_output_directory(workspace):
 
 def test_working_directory(workspace):
     """A scenario runs from any directory, to the same hash."""
-    here = report(workspace, HEAL)["trace_hash"]
+    here = first_run(workspace, HEAL)[0]["trace_hash"]
     done = run([workspace.patina, "sim", "run", workspace.root / HEAL, "--json"], cwd=pathlib.Path("/"), expect=0, timeout=120)
     check_equal(json.loads(done.stdout)["trace_hash"], here, "trace hash from another directory")
+
+
+def test_built_in(workspace):
+    """Outside a checkout, built-in scenarios and topologies run by name or by path. A file on disk takes precedence."""
+    def patina(*words, expect=0):
+        return run([workspace.patina, "sim", *words], cwd=workspace.directory, expect=expect, timeout=120)
+
+    def hashes(done):
+        value = json.loads(done.stdout)
+        return value["scenario_hash"], value["trace_hash"]
+
+    path = "scenarios/smoke/restart-three.toml"
+    expected = hashes(simulate(workspace, path, "--json"))
+    check_equal(hashes(patina("run", path, "--json")), expected, "a built-in scenario by its path")
+    check_equal(hashes(patina("run", "restart-three", "--json", "--out", "restart-three")), expected, "a built-in scenario by its name")
+    patina("replay", "restart-three")
+    failed = patina("run", "restart-three", "--mutant", "ack-without-commit", expect=1)
+    (line,) = [line for line in (failed.stdout + failed.stderr).splitlines() if "patina sim run" in line]
+    patina(*line[line.index("patina sim run"):].split()[2:], expect=1)
+    regions = ["--set", "topology.regions=fly-19", "--json"]
+    check_equal(hashes(patina("run", path, *regions)), hashes(simulate(workspace, path, *regions)), "a built-in topology")
+    unknown = patina("run", "none-such", expect=2).stderr
+    check("partition-heal" in unknown and "restart-three" in unknown, f"an unknown name does not list the built-in ones: {unknown}")
+
+    (workspace.directory / path).parent.mkdir(parents=True)
+    (workspace.directory / path).write_text((workspace.root / path).read_text().replace('"restart-three"', '"edited"'))
+    check_equal(json.loads(patina("run", path, "--json").stdout)["scenario"], "edited", "the name in the file on disk")
+    (workspace.directory / "topologies").mkdir()
+    (workspace.directory / "topologies/fly-19.toml").write_text('regions = [{ name = "moon" }]\n')
+    patina("run", path, *regions, "--out", "own")
+    check("moon" in (workspace.directory / "own/scenario.toml").read_text(), "the topology on disk was not used")

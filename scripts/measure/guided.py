@@ -18,7 +18,7 @@ import tempfile
 import zlib
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-WAYS = {"unguided": [], "guided": ["--guided"], "blind": ["--guided", "--blind"]}
+WAYS = {"unguided": [], "guided": ["--guided"]}
 # Does nothing where no schema changes. With any mutant transactions share no commit, so without one it would be another run.
 IDLE_MUTANT = "backfill-sent"
 # Those that an unguided swarm can find, and did not with seed 1.
@@ -157,7 +157,7 @@ def main() -> None:
     parser.add_argument("--patina", required=True, type=lambda path: str(pathlib.Path(path).resolve()))
     parser.add_argument("--groups", default="small,five,sql", help="small and five: mutants in that swarm; sql: mistakes of applications")
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="these mutants, or these mistakes")
-    parser.add_argument("--ways", default=",".join(WAYS), help="blind mixes draws as guided does, and takes no notice of states")
+    parser.add_argument("--ways", default=",".join(WAYS), help="the searches to compare")
     parser.add_argument("--first", type=int, default=101, help="the first repetition; those below 100 are for trying things out")
     parser.add_argument("--repetitions", type=int, default=8)
     parser.add_argument("--cap", type=int, default=100, help="seeds after which a search gives up")

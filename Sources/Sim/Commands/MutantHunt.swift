@@ -42,12 +42,7 @@ public struct MutantHunt {
     }
 
     private static func mutants(in file: String) throws(ScenarioError) -> [Mutant] {
-        let text: String
-        do {
-            text = try FileAccess.read(file)
-        } catch {
-            throw ScenarioError(file: file, line: nil, message: "the scenario cannot be read: \(error.reason)")
-        }
+        let text = try Scenario.sourceText(at: file)
         var mutants: [Mutant] = []
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() where line.hasPrefix("# mutants: ")
         {

@@ -41,6 +41,9 @@ package enum FileAccess {
 
     package static func exists(_ path: String) -> Bool { access(path, R_OK) == 0 }
 
+    /// True if nothing exists at the path. A file that exists but cannot be read is not missing.
+    static func isMissing(_ path: String) -> Bool { access(path, F_OK) != 0 }
+
     /// Replaces the content of a file.
     package static func write(_ bytes: [UInt8], to path: String) throws(Failure) {
         guard let file = fopen(path, "wb") else { throw Failure(reason: lastError) }

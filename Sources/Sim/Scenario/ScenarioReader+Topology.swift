@@ -35,20 +35,28 @@ extension ScenarioReader {
 
     private func readRegions(_ table: TableReader) throws(ScenarioError) -> [Topology.Region] {
         guard case .string(let name)? = table["regions"] else { return try regions(of: table) }
-        guard let path = topologyFile(name) else {
-            throw table.error(
-                "regions", "there is no topology \"\(name)\": neither topologies/\(name).toml here or above, nor a file of that path")
-        }
-        let text: String
-        do throws(FileAccess.Failure) {
-            text = try FileAccess.read(path)
-        } catch {
-            throw table.error("regions", "the topology \(path) cannot be read: \(error.reason)")
-        }
+        let (path, text) = try topologySource(name, in: table)
         let own = DocumentSource(file: path, locator: KeyLocator(text))
         let regions = try regions(of: TableReader(try DocumentValue.parse(text, file: path), at: [], in: own, allowed: ["regions"]))
         guard !regions.isEmpty else { throw ScenarioError(file: path, line: nil, message: "the topology has no regions") }
         return regions
+    }
+
+    /// A topology file on disk takes precedence over a built-in topology of the same name.
+    private func topologySource(_ name: String, in table: TableReader) throws(ScenarioError) -> (path: String, text: String) {
+        guard let path = topologyFile(name) else {
+            if let builtIn = BuiltInFile.topologies.first(where: { $0.name == name }) { return (builtIn.path, builtIn.text) }
+            let names = BuiltInFile.topologies.map(\.name).joined(separator: ", ")
+            throw table.error(
+                "regions",
+                "there is no topology \"\(name)\"; give the path of a .toml file, the name of a file in a topologies folder beside or "
+                    + "above the scenario, or one of the built-in topologies: \(names)")
+        }
+        do throws(FileAccess.Failure) {
+            return (path, try FileAccess.read(path))
+        } catch {
+            throw table.error("regions", "the topology \(path) cannot be read: \(error.reason)")
+        }
     }
 
     private func regions(of table: TableReader) throws(ScenarioError) -> [Topology.Region] {

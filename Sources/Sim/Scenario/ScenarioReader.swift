@@ -3,17 +3,27 @@ import PatinaStore
 import PatinaTOML
 
 extension Scenario {
-    /// Reads a scenario file. Schema files that it names are looked for beside it.
+    /// Reads a scenario file. Schema files that it names are resolved relative to it.
     ///
-    /// - Parameter overrides: `path=value` each, as with `--set`.
+    /// - Parameters:
+    ///   - path: a file, or the name or repository path of a built-in scenario, such as `partition-heal`. A file takes precedence.
+    ///   - overrides: settings of the form `path=value`, as with `--set`.
     public static func load(path: String, overrides: [String] = []) throws(ScenarioError) -> Scenario {
-        let text: String
+        try parse(try sourceText(at: path), file: path, overrides: overrides)
+    }
+
+    /// The text of a scenario file, or of the built-in scenario that `path` names if there is no such file.
+    package static func sourceText(at path: String) throws(ScenarioError) -> String {
+        let isMissing = FileAccess.isMissing(path)
+        // A folder may be the output of an earlier run, as in `sim run partition-heal --out partition-heal`.
+        if let builtIn = BuiltInFile.scenario(path), isMissing || FileAccess.isDirectory(path) { return builtIn.text }
         do {
-            text = try FileAccess.read(path)
+            return try FileAccess.read(path)
         } catch {
-            throw ScenarioError(file: path, line: nil, message: "the scenario cannot be read: \(error.reason)")
+            let names = BuiltInFile.scenarios.map(\.name).joined(separator: ", ")
+            let hint = isMissing ? "; give the path of a file, or one of the built-in scenarios: \(names)" : ""
+            throw ScenarioError(file: path, line: nil, message: "the scenario cannot be read: \(error.reason)\(hint)")
         }
-        return try parse(text, file: path, overrides: overrides)
     }
 
     /// Reads a scenario from its text. `file` is what errors call it, and where schema files are looked for.

@@ -20,13 +20,11 @@ public struct SwarmCommand: Sendable {
     public var executable: String?
     /// Receives `swarm.json` and a folder for each of the first failures.
     public var directory: String?
-    /// Prefer draws near those that reached new states. Needs a `[swarm]`, and has no shards. Without a `directory` failures are written
-    /// to a folder in `runs`, because no seed alone draws them again.
+    /// Draw more faults and more extreme values. Requires a `[swarm]` section, and cannot be sharded. A seed alone does not reproduce
+    /// such a run, so without a `directory` failures are written to a folder in `runs`.
     public var isGuided = false
     /// A mistake that all nodes have.
     public var mutant: Mutant?
-    /// Mix draws as a guided swarm does, but take no notice of states: shows what these are good for.
-    package var isBlind = false
 
     /// Seeds of one swarm at most.
     public static let countMaximum: UInt64 = 10_000_000
@@ -113,7 +111,7 @@ public struct SwarmCommand: Sendable {
                 file: file, line: nil,
                 message: "a guided swarm has no shards, because each run depends on those before it; give each machine another --from")
         }
-        let guide = SwarmGuide(scenario: scenario, from: first, isBlind: isBlind)
+        let guide = SwarmGuide(scenario: scenario, from: first)
         guard guide.hasChoices else {
             throw ScenarioError(
                 file: file, line: nil,
@@ -121,7 +119,7 @@ public struct SwarmCommand: Sendable {
                     + "or faults = { kinds = \"10%\", strike = \"5%\" }")
         }
         // Searches that differ do not write over each other's failures.
-        let name = ["guided", String(scenario.hash.prefix(8)), "\(first)", mutant?.rawValue, isBlind ? "blind" : nil].compactMap(\.self)
+        let name = ["guided", String(scenario.hash.prefix(8)), "\(first)", mutant?.rawValue].compactMap(\.self)
         return GuidedSearch(
             guide: guide, first: WorkerRequest(seed: first, file: file, draws: true, mutant: mutant), count: count,
             directory: directory ?? "runs/\(name.joined(separator: "-"))")

@@ -54,7 +54,7 @@ public struct SwarmReport: Hashable, Sendable {
     package struct Guidance: Hashable, Sendable {
         /// Has a folder for each failure that is listed: no seed alone draws these runs.
         package var directory: String
-        /// States that some run reached; each doubling of how often or how far is one more.
+        /// See `FaultCoverage`.
         package var states: UInt64 = 0
         /// Runs that were the first to reach one, and the number of the last of them, from 1.
         package var discoveries: UInt64 = 0

@@ -13,7 +13,7 @@ struct WorkerRequest: Hashable {
     var draws: Bool
     /// The mistake that all nodes have.
     var mutant: Mutant?
-    /// Of a guided swarm, whose runs say which states they reached: the choices that other seeds make.
+    /// In a guided swarm, the choices that are drawn from other seeds.
     var loans: [SwarmLoan]?
 
     /// One line of the protocol between a pool and its workers.
@@ -68,8 +68,8 @@ struct WorkerResult: Hashable {
     var occurrences: [Occurrence] = []
     /// The chaos points that were on, and how often each struck.
     var chaos: [Occurrence] = []
-    /// Of a run of a guided swarm: the states that it reached, and how often or how far.
-    var states: [Occurrence] = []
+    /// The kind of each fault of the run, and how often that fault fired.
+    var faults: [Occurrence] = []
 
     var valid: Bool { failures.isEmpty }
 
@@ -86,6 +86,7 @@ struct WorkerResult: Hashable {
         judgedNothing = !unjudged.isEmpty && unjudged.count == report.checks.count
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
         chaos = report.chaos.map { Occurrence(check: $0.point, count: $0.count) }
+        faults = report.faults.map { Occurrence(check: $0.kind, count: UInt64($0.strikes)) }
     }
 
     /// What a process that ended in the middle of a run is reported as.
@@ -104,7 +105,7 @@ struct WorkerResult: Hashable {
         return "{\"trace\":\(IndentedJSONWriter.quote(traceHash)),\"events\":\(events),\"nanoseconds\":\(simulated.nanoseconds),"
             + "\"unjudged\":[\(details(unjudged))],\"judged_nothing\":\(judgedNothing ? 1 : 0),"
             + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
-            + (states.isEmpty ? "}" : ",\"states\":[\(pairs(states))]}")
+            + (faults.isEmpty ? "}" : ",\"faults\":[\(pairs(faults))]}")
     }
 
     init(line: String) throws(JSONFailure) {
@@ -117,7 +118,7 @@ struct WorkerResult: Hashable {
         judgedNothing = try document.required("judged_nothing").whole() == 1
         occurrences = try Self.pairs(try document.required("occurrences"))
         chaos = try Self.pairs(try document.required("chaos"))
-        if let reached = document["states"] { states = try Self.pairs(reached) }
+        if let fired = document["faults"] { faults = try Self.pairs(fired) }
     }
 
     private static func details(_ document: JSONDocument) throws(JSONFailure) -> [Failure] {
@@ -163,12 +164,7 @@ public enum SwarmWorker {
             var scenario = try Scenario.load(path: request.file, overrides: overrides)
             let isVaried = !request.draws || scenario.swarm != SwarmSettings()
             if request.draws { scenario = scenario.drawn(seed: request.seed, loans: request.loans ?? []) }
-            let simulation = Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant)
-            guard request.loans != nil else { return WorkerResult(simulation.run(), isVaried: isVaried) }
-            let (report, states) = StateWatcher.run(simulation)
-            var result = WorkerResult(report, isVaried: isVaried)
-            result.states = states
-            return result
+            return WorkerResult(Simulation(scenario: scenario, seed: request.seed, mutant: request.mutant).run(), isVaried: isVaried)
         } catch {
             return WorkerResult(failing: "the scenario is understood", error.description)
         }

@@ -1,18 +1,21 @@
-/// Runs a guided swarm in generations. All runs of one are drawn before any of them begins, and their results are taken in the order of
-/// their seeds: so nothing depends on the number of jobs, or on which run ends first.
+/// Runs a guided swarm in generations.
+///
+/// All runs of a generation are drawn before the first one starts, and their results are processed in seed order. The search therefore
+/// depends neither on the number of jobs nor on which run finishes first.
 struct GuidedSearch {
     private var guide: SwarmGuide
+    private var coverage = FaultCoverage()
     private let first: WorkerRequest
     private let count: UInt64
     private(set) var guidance: SwarmReport.Guidance
     /// The first `SwarmReport.failuresMaximum` that failed.
     private var failed: [WorkerRequest] = []
 
-    /// A generation has an eighth as many runs as went before it, within these bounds: small while each run teaches much, then wide enough
-    /// for many cores.
+    /// A generation has an eighth as many runs as have finished, within these bounds. Early generations are small so that parents exist
+    /// soon, and later ones are large enough for many cores.
     static let generationSize: ClosedRange<UInt64> = 4...256
 
-    /// - Parameter first: the request of the first seed, of which the others are made.
+    /// - Parameter first: the request for the first seed, which is the template for the others.
     init(guide: SwarmGuide, first: WorkerRequest, count: UInt64, directory: String) {
         self.guide = guide
         self.first = first
@@ -22,7 +25,7 @@ struct GuidedSearch {
 
     func loans(ofFailure seed: UInt64) -> [SwarmLoan]? { failed.first { $0.seed == seed }?.loans }
 
-    /// Goes on until all seeds have run, or `done` returns false.
+    /// Continues until all seeds have run, or `done` returns false.
     ///
     /// - Returns: nil, or why workers could not be started.
     mutating func run(on pool: WorkerPool, done: (WorkerRequest, WorkerResult) -> Bool) -> String? {
@@ -51,20 +54,41 @@ struct GuidedSearch {
                 return goesOn
             }
             if let problem { return problem }
-            guide.weigh()
         }
         return nil
     }
 
     private mutating func take(_ result: WorkerResult, of request: WorkerRequest, _ lenders: SwarmGuide.Lenders) {
-        // A run that failed teaches nothing: those near it would find the same failure again and again.
+        // A failed run does not become a parent, because similar runs would report the same failure again.
         guard result.valid else {
             if failed.count < SwarmReport.failuresMaximum { failed.append(request) }
             return
         }
-        guard guide.learn(lenders, states: result.states) else { return }
-        guidance.states = UInt64(guide.census.count)
+        guide.remember(lenders)
+        guard coverage.add(result.faults + result.chaos) else { return }
+        guidance.states = coverage.states
         guidance.discoveries += 1
         guidance.lastDiscovery = request.seed - first.seed + 1
+    }
+}
+
+/// Measures how much of the fault space a guided swarm has covered, for its report. It has no influence on the search.
+///
+/// A fault kind or chaos point contributes one state for each power of two that its count has reached in a single run.
+struct FaultCoverage {
+    /// The bit length of the highest count so far, by name. Never iterated.
+    private var magnitudes: [String: Int] = [:]
+    private(set) var states: UInt64 = 0
+
+    /// Adds the counts of one run, and returns true if they reach a new state.
+    mutating func add(_ counts: [WorkerResult.Occurrence]) -> Bool {
+        let before = states
+        for occurrence in counts {
+            let (magnitude, known) = (UInt64.bitWidth - occurrence.count.leadingZeroBitCount, magnitudes[occurrence.check] ?? 0)
+            guard magnitude > known else { continue }
+            magnitudes[occurrence.check] = magnitude
+            states += UInt64(magnitude - known)
+        }
+        return states > before
     }
 }

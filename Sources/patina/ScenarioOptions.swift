@@ -11,7 +11,7 @@ struct OverrideOptions: ParsableArguments {
 
 /// A scenario file and `--set`.
 struct ScenarioOptions: ParsableArguments {
-    @Argument(help: ArgumentHelp("The scenario, a TOML file.", valueName: "file"))
+    @Argument(help: ArgumentHelp("A scenario file (TOML), or the name of a built-in scenario such as partition-heal.", valueName: "file"))
     var file: String
 
     @OptionGroup var overrides: OverrideOptions

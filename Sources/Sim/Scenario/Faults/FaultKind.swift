@@ -1,5 +1,4 @@
 import PatinaProtocol
-import PatinaTOML
 
 /// A kind of fault: what a scenario calls it, which keys it has besides those of all faults, and what it does to a run.
 ///
@@ -81,61 +80,13 @@ public struct FaultKey: Sendable {
     package static let select = FaultKey("select", .selector, nil, "the nodes")
 }
 
-/// The value of a key of a fault.
-public enum FaultValue: Hashable, Sendable {
-    case selector(Selector)
-    case sides([[Selector]])
-    case word(String)
-    case share(UInt32)
-    case duration(Duration)
-    case durations(ClosedRange<Duration>)
-    case count(Int)
-    case bytes(Int)
-    case bandwidth(UInt64)
-    case partsPerMillion(Int)
-    case statements([String])
+extension Scenario {
+    /// Each machine has a disk that can lose data, rather than a database in memory: when a fault breaks disks, or when `[node]` asks.
+    package var hasDisks: Bool { node.machine.hasDisk || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } } }
 
-    /// The value as TOML.
-    package var text: String {
-        switch self {
-        case .selector(let selector): TOMLText.quote(selector.text)
-        case .sides(let sides):
-            "[" + sides.map { side in "[\(side.map { TOMLText.quote($0.text) }.joined(separator: ", "))]" }.joined(separator: ", ")
-                + "]"
-        case .word(let word): TOMLText.quote(word)
-        case .share(let share): TOMLText.quote(Quantity.print(share: share))
-        case .duration(let duration): TOMLText.quote(Quantity.print(duration))
-        case .durations(let range): TOMLText.quote(Quantity.print(range))
-        case .count(let count): "\(count)"
-        case .bytes(let bytes): TOMLText.quote(Quantity.print(bytes: bytes))
-        case .bandwidth(let bandwidth): TOMLText.quote(Quantity.print(bandwidth: bandwidth))
-        case .statements(let texts): "[" + texts.map(TOMLText.quote).joined(separator: ", ") + "]"
-        case .partsPerMillion(let parts): TOMLText.quote("\(parts)ppm")
-        }
-    }
-}
-
-/// The values of a fault's own keys, in the order of its kind's keys.
-public struct FaultValues: Hashable, Sendable {
-    public struct Entry: Hashable, Sendable {
-        public var key: String
-        public var value: FaultValue
-
-        public init(key: String, value: FaultValue) {
-            self.key = key
-            self.value = value
-        }
-    }
-
-    public var entries: [Entry]
-
-    public init(_ entries: [Entry]) { self.entries = entries }
-
-    public subscript(key: String) -> FaultValue? {
-        get { entries.first { $0.key == key }?.value }
-        set {
-            guard let newValue, let index = entries.firstIndex(where: { $0.key == key }) else { return }
-            entries[index].value = newValue
-        }
+    /// Somebody could see the table of members, `__patina_members`, or what writing it does to a disk.
+    package var showsMembers: Bool {
+        let texts = workloads.compactMap(\.query) + (schema + faults.flatMap(\.schemaFiles)).map(\.text)
+        return hasDisks || hasOwnSQL || texts.contains { $0.lowercased().contains("__patina_members") }
     }
 }

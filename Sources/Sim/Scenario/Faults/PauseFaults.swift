@@ -1,5 +1,4 @@
 import PatinaProtocol
-import PatinaTOML
 
 /// An operator pauses tables at one node, and resumes them at the end.
 package struct TablePauseAction: FaultAction {
@@ -33,22 +32,8 @@ extension FaultKind {
 
 extension Fault {
     /// The tables of a table-pause.
-    fileprivate var pausedTables: [String] {
+    var pausedTables: [String] {
         guard case .statements(let names)? = values["tables"] else { return [] }
         return names
-    }
-}
-
-extension ScenarioReader {
-    /// A pause of a table that nobody writes would show nothing.
-    func validatePauses(of scenario: Scenario) throws(ScenarioError) {
-        let names = scenario.writtenTables.map(\.name)
-        for (index, fault) in scenario.faults.enumerated() {
-            for name in fault.pausedTables where !names.contains(name) {
-                throw source.error(
-                    at: [.key("fault"), .index(index), .key("tables")], "no workload writes a table \"\(name)\"",
-                    suggestion: Spelling.nearest(to: name, among: names))
-            }
-        }
     }
 }

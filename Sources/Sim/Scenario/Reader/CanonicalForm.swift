@@ -2,6 +2,9 @@ import PatinaProtocol
 import PatinaTOML
 
 extension Scenario {
+    /// SHA-256 of the canonical form, in hexadecimal.
+    public var hash: String { hexadecimalString(SHA256.digest(of: Array(canonical.utf8))) }
+
     /// The canonical form behind a comment with its hash: itself a scenario with that hash.
     public var shown: String { "# SHA-256 of the canonical form: \(hash)\n\(canonical)" }
 

@@ -212,16 +212,3 @@ extension ScenarioReader {
         }
     }
 }
-
-extension Scenario {
-    /// When an anchor is that hangs on no fault. Anchors of faults depend on the seed; see `FaultPlan`.
-    package func time(of anchor: TimeAnchor) -> Duration {
-        switch anchor.base {
-        case .beginning: anchor.offset
-        case .end: duration + anchor.offset
-        case .warmup: warmup + anchor.offset
-        case .heal: duration - drain + anchor.offset
-        case .start(let id), .finish(let id): preconditionFailure("the time of fault \(id) depends on the seed")
-        }
-    }
-}

@@ -62,18 +62,6 @@ public struct Scenario: Hashable, Sendable {
             }
         }
     }
-
-    /// Each machine has a disk that can lose data, rather than a database in memory: when a fault breaks disks, or when `[node]` asks.
-    package var hasDisks: Bool { node.machine.hasDisk || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } } }
-
-    /// Somebody could see the table of members, `__patina_members`, or what writing it does to a disk.
-    package var showsMembers: Bool {
-        let texts = workloads.compactMap(\.query) + (schema + faults.flatMap(\.schemaFiles)).map(\.text)
-        return hasDisks || hasOwnSQL || texts.contains { $0.lowercased().contains("__patina_members") }
-    }
-
-    /// SHA-256 of the canonical form, in hexadecimal.
-    public var hash: String { hexadecimalString(SHA256.digest(of: Array(canonical.utf8))) }
 }
 
 /// What the network does between two groups of nodes.
@@ -288,6 +276,19 @@ public enum Check: Hashable, Sendable {
         case .sometimes(let occasion): "sometimes \(occasion.rawValue)"
         case .metric(let name, _, _): "metric \(name)"
         case .only(let check, let condition): "\(check.name) where \(condition.text)"
+        }
+    }
+}
+
+extension Scenario {
+    /// When an anchor is that hangs on no fault. Anchors of faults depend on the seed; see `FaultPlan`.
+    package func time(of anchor: TimeAnchor) -> Duration {
+        switch anchor.base {
+        case .beginning: anchor.offset
+        case .end: duration + anchor.offset
+        case .warmup: warmup + anchor.offset
+        case .heal: duration - drain + anchor.offset
+        case .start(let id), .finish(let id): preconditionFailure("the time of fault \(id) depends on the seed")
         }
     }
 }

@@ -1,0 +1,15 @@
+import PatinaTOML
+
+extension ScenarioReader {
+    /// A pause of a table that nobody writes would show nothing.
+    func validatePauses(of scenario: Scenario) throws(ScenarioError) {
+        let names = scenario.writtenTables.map(\.name)
+        for (index, fault) in scenario.faults.enumerated() {
+            for name in fault.pausedTables where !names.contains(name) {
+                throw source.error(
+                    at: [.key("fault"), .index(index), .key("tables")], "no workload writes a table \"\(name)\"",
+                    suggestion: Spelling.nearest(to: name, among: names))
+            }
+        }
+    }
+}

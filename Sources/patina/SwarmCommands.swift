@@ -161,7 +161,10 @@ enum SwarmSummary {
     private static func lines(_ report: SwarmReport) -> [String] {
         var lines = ["\(report.runs) of \(report.count) seeds of \(report.scenario), from \(report.from); digest \(report.digest)", ""]
         if let guided = report.guidance {
-            lines += ["guided: \(guided.states) fault states covered by \(guided.discoveries) runs; last new one in run \(guided.lastDiscovery)", ""]
+            lines += [
+                "guided: \(guided.states) fault states covered by \(guided.discoveries) runs; last new one in run \(guided.lastDiscovery)",
+                "",
+            ]
         }
         if !report.coverage.isEmpty {
             var table = TextTable(columns: [("must happen in one seed", .left), ("seeds", .right)])

@@ -142,7 +142,8 @@ let package = Package(
             name: "RandomQueries", dependencies: ["PatinaFeeds", "PatinaStore", "PatinaProtocol"], path: "Tests/Random/Queries",
             swiftSettings: strict),
         .executableTarget(
-            name: "random-queries", dependencies: ["RandomQueries", "PatinaFeeds"], path: "Tests/Random/QueryRunner", swiftSettings: strict),
+            name: "random-queries", dependencies: ["RandomQueries", "PatinaFeeds"], path: "Tests/Random/QueryRunner",
+            swiftSettings: strict),
         // What `make budget` counts.
         .systemLibrary(name: "CCallgrind", path: "Tests/Budget/CCallgrind"),
         .executableTarget(
@@ -183,7 +184,8 @@ let package = Package(
         .testTarget(
             name: "JSONTests", dependencies: ["PatinaJSON", "PatinaProtocol", "TestSupport"], path: "Tests/JSON", swiftSettings: strict),
         .testTarget(
-            name: "SimTests", dependencies: ["PatinaSim", "PatinaStore", "PatinaJSON", "CSQLite"], path: "Tests/Sim", swiftSettings: strict),
+            name: "SimTests", dependencies: ["PatinaSim", "PatinaStore", "PatinaJSON", "CSQLite"], path: "Tests/Sim",
+            swiftSettings: strict),
         .testTarget(name: "IOTests", dependencies: ["PatinaIO", "PatinaProtocol"], path: "Tests/IO", swiftSettings: strict),
         .testTarget(name: "LoggingTests", dependencies: ["PatinaLogging", "PatinaJSON"], path: "Tests/Logging", swiftSettings: strict),
         .testTarget(

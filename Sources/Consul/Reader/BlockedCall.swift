@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 import Synchronization

@@ -1,6 +1,6 @@
 import Glibc
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 
 /// One client over TCP: messages behind their lengths, one after the other.
 final class DNSStream {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// The rows of all services, checks and hosts, and what moves when one of them changes.
 ///

@@ -1,6 +1,6 @@
 import Glibc
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import Synchronization
 
 /// Where a client finds a server, and how it speaks to it.

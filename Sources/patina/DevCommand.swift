@@ -4,26 +4,26 @@ import PatinaIO
 
 struct Dev: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dev", abstract: "Whole clusters on this machine, and scripts, for trying things out.",
+        commandName: "dev", abstract: "Start a local cluster or a demo, to try Patina out.",
         subcommands: [DevCluster.self, DevDemo.self, DevRhai.self])
 }
 
 struct DevCluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Starts a local cluster of agents with mutual TLS; Ctrl-C stops it.",
+        abstract: "Start a local cluster of agents with mutual TLS. Ctrl-C stops it.",
         discussion: """
-            Every agent is a child process that listens on ports of 127.0.0.1 that are free, with certificates made for this cluster. \
-            The files are in a temporary folder that is removed at the end, unless --directory says where to keep them.
+            Each agent is a child process that listens on free ports of 127.0.0.1, with certificates that are generated for this cluster. \
+            The files are kept in a temporary folder and deleted on exit, unless you pass --directory.
             """)
 
-    @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("How many agents, 1 to 64.", valueName: "count"))
+    @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("The number of agents, from 1 to 64.", valueName: "count"))
     var nodes = 3
 
-    @Option(help: ArgumentHelp("Keep the files here, and begin with the databases that are here already.", valueName: "path"))
+    @Option(help: ArgumentHelp("Keep the files in this folder, and reuse the databases that it contains.", valueName: "path"))
     var directory: String?
 
-    @Option(help: ArgumentHelp("A schema file or folder. (default: one table of notes)", valueName: "path"))
+    @Option(help: ArgumentHelp("A schema file or folder. (default: a table named notes)", valueName: "path"))
     var schema: String?
 
     func validate() throws {
@@ -50,17 +50,27 @@ struct DevCluster: ParsableCommand {
             throw Failure("the cluster did not start: \(error)")
         }
 
-        var table = TextTable(columns: [("agent", .left), ("HTTP interface", .left), ("gossip", .left), ("files", .left)])
+        var table = TextTable(columns: [("agent", .left), ("HTTP API", .left), ("gossip", .left), ("files", .left)])
         for node in cluster.nodes { table.add([node.name, "http://\(node.api)", "\(node.gossip)", node.directory]) }
         for line in table.lines() { Output.line(line) }
         Output.line("")
-        if schema == nil, let first = cluster.nodes.first {
-            Output.line("Write at one agent, read at any other:")
+        let (first, last) = (cluster.nodes[0], cluster.nodes[cluster.nodes.count - 1])
+        // The name by which the user called this program works in their other terminals, unless it is a relative path.
+        let called = CommandLine.arguments[0]
+        let patina = HostSetup.shellWord(called.contains("/") ? Environment.executable : called)
+        if schema == nil {
+            Output.line("Write to one agent and read from another, with the CLI or over HTTP:")
+            Output.line("  \(patina) --api-addr \(first.api) exec \"INSERT INTO notes (id, text) VALUES (2, 'hi')\"")
+            Output.line("  \(patina) --api-addr \(last.api) query \"SELECT * FROM notes\"")
             let write = #"["INSERT INTO notes (id, text) VALUES (1, 'hello')"]"#
             Output.line(Self.curl(first, "transactions", write.split(separator: "'").joined(separator: #"'\''"#)))
-            Output.line(Self.curl(cluster.nodes[cluster.nodes.count - 1], "queries", #""SELECT * FROM notes""#))
+            Output.line(Self.curl(last, "queries", #""SELECT * FROM notes""#))
             Output.line("")
         }
+        Output.line("Check the cluster's health in a terminal or a browser:")
+        Output.line("  \(patina) --config \(HostSetup.shellWord(first.configuration)) status")
+        Output.line("  http://\(first.api)/cluster")
+        Output.line("")
         Output.line("Ctrl-C stops the cluster.")
         Output.flush()
 

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// One line of an answer that is streamed.
 enum AnswerLine: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// What a request has the agent run.
 enum StatementBody: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// What happened to any row of any table. To go on in a later run, keep the `id` of the last event.
 public enum ChangeEvent: Hashable, Sendable {

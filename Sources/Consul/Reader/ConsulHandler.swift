@@ -1,8 +1,8 @@
 import PatinaAccess
 import PatinaClient
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 

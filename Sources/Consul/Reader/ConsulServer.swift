@@ -1,7 +1,7 @@
 import PatinaAccess
+import PatinaCore
 import PatinaIO
 import PatinaLogging
-import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 

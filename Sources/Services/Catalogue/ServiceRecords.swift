@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// An instance of a service, as its row in `consul_services` says.
 public struct ServiceInstance: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 
 /// A request that this program sends. The host, the length and the connection are added.
 ///

@@ -1,4 +1,3 @@
-import CSQLite
 import PatinaProtocol
 
 extension Store {
@@ -26,7 +25,7 @@ extension Store {
         try statement.bind(2, text: column ?? "")
         var lacking: [ActorID: IntervalSet] = [:]
         while try statement.step() {
-            lacking[sites.actors[Int(statement.integer(0))], default: IntervalSet()].insert(statement.unsigned(1)...statement.unsigned(2))
+            lacking[replica.sites.actors[Int(statement.integer(0))], default: IntervalSet()].insert(statement.unsigned(1)...statement.unsigned(2))
         }
         return lacking
     }
@@ -34,39 +33,48 @@ extension Store {
     /// A digest of all rows of all replicated tables: equal for equal contents, whatever the order of rows, columns and clocks.
     public func contentFingerprint() throws(StoreError) -> Fingerprint {
         try checkUsable()
-        var total = Fingerprint.zero
-        for table in catalog.tables {
-            // By name, because nodes may have declared their columns in different orders, and names in different spellings.
-            let names = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(folded).sorted()
-            // Seldom asked for, and too large to be kept by each of thousands of stores.
-            let statement = try connection.prepareUncached("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")
-            let labels = names.map { Array($0.utf8) }
-            var head = Fingerprint.Hasher(seed: 0x726F_7773)
-            head.combine(folded(table.name))
-            while try statement.step() {
-                var hasher = head
-                for (index, label) in labels.enumerated() {
-                    hasher.combine(label)
-                    statement.combine(Int32(index), into: &hasher)
-                }
-                total += hasher.finish()
-            }
-        }
-        return total
+        return try catalog.contentFingerprint(connection)
     }
+
+    /// Checks that rows, clocks and bookkeeping agree. Returns a sentence for each violation; none when the database is sound.
+    ///
+    /// Costs a pass over everything. Checked: SQLite's own structures; each live row has one readable clock of its own key, each clock
+    /// a row; no key is both live and deleted; causal lengths are odd for live rows and even for tombstones; whatever a clock names is
+    /// a complete version whose row lists it, within its sequence numbers; versions with rows are complete; complete ranges and
+    /// buffered chunks are what the ledger says; no chunk of a complete version is left; the unfolded clocks in memory are those on disk;
+    /// what is held beside the tables is of columns and versions that there are, and counted. A CHECK that merged rows do not fulfil is no
+    /// violation.
+    public func verify() throws(StoreError) -> [String] {
+        let verifier = try verified()
+        return verifier.violations + verifier.failingExpressions
+    }
+
+    func verified() throws(StoreError) -> Verifier {
+        try checkUsable()
+        try writePostponedRanges()
+        var verifier = Verifier(
+            CheckedDatabase(
+                connection: connection, catalog: catalog, sites: replica.sites, overlay: replica.overlay, ledger: ledger, waiting: backlog.waiting),
+            progress: { _, _ in })
+        try verifier.run()
+        return verifier
+    }
+
+    /// Rows that were written since the store was opened, of its own tables too.
+    package var writtenRows: Int64 { connection.writtenRows }
 }
 
-extension PreparedStatement {
-    /// As `combine(value(index))`, without a copy of the bytes.
-    fileprivate func combine(_ index: Int32, into hasher: inout Fingerprint.Hasher) {
-        switch sqlite3_column_type(handle, index) {
-        case SQLITE_TEXT:
-            hasher.combine(3)
-            hasher.combine(textBytes(index))
-        case SQLITE_BLOB:
-            hasher.combine(4)
-            hasher.combine(bytes(index))
-        default: hasher.combine(value(index))
-        }
+/// What a store was like when it was verified: equal as long as nobody has written anything since, the store or another program.
+package struct VerifiedState: Equatable {
+    private let rows: Int64
+    private let foreign: Int64
+    private let ledger: Fingerprint
+
+    /// Nil when the database cannot be read.
+    package init?(_ store: Store) {
+        guard let foreign = try? store.connection.dataVersion() else { return nil }
+        self.foreign = foreign
+        rows = store.connection.writtenRows
+        ledger = store.ledger.fingerprint
     }
 }

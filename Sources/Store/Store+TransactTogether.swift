@@ -97,9 +97,9 @@ private struct TransactionGroup {
         try store.checkUsable()
         // The first one has nothing before it that a rollback could take away.
         let isFirst = uncommitted.isEmpty
-        let changes = store.overlay.changes
+        let changes = store.replica.overlay.changes
         let mark = isFirst ? nil : store.context.recorder?.mark
-        let counted = isFirst ? nil : store.tally?.mark
+        let counted = isFirst ? nil : store.replica.tally?.mark
         do throws(StoreError) {
             if isFirst { try store.beginWriting() } else { try store.connection.statement(.savepoint).run() }
             let outcome =
@@ -110,7 +110,7 @@ private struct TransactionGroup {
                 }
             if !isFirst { try store.connection.statement(.release).run() }
             // In memory before the commit, so that the next one gets the next version; `recover` and `commit` know how to take it back.
-            store.committed(outcome)
+            store.localVersions.committed(outcome)
             return outcome
         } catch {
             end()
@@ -123,13 +123,13 @@ private struct TransactionGroup {
                     try store.connection.statement(.rollBackToSavepoint).run()
                     try store.connection.statement(.release).run()
                     if let mark { store.context.recorder?.rollBack(to: mark) }
-                    if let counted { store.tally?.rollBack(to: counted) }
+                    if let counted { store.replica.tally?.rollBack(to: counted) }
                 } catch {
                     store.connection.rollBack()
                 }
             }
             store.abandonCapture()
-            do throws(StoreError) { try store.restoreClocks(changes: changes) } catch { store.failure = store.failure ?? error }
+            do throws(StoreError) { try store.replica.restoreClocks(changes: changes) } catch { store.failure = store.failure ?? error }
             throw error
         }
     }
@@ -150,7 +150,7 @@ private struct TransactionGroup {
     /// Runs a transaction again that got no memory: what a statement needs to be taken back can lie in files, and changed pages in the log.
     /// Not where others share the commit: they have been told nothing yet, and would wait.
     mutating func runSparingly() {
-        guard results.count == 1, case .failure(let error) = results[0], error == Store.outOfMemory, store.canSpare, store.failure == nil
+        guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canSpare, store.failure == nil
         else { return }
         do throws(StoreError) {
             try store.sparingMemory { () throws(StoreError) in
@@ -180,7 +180,7 @@ private struct TransactionGroup {
         do throws(StoreError) {
             try store.commitWriting()
         } catch {
-            store.numbers.burn()
+            store.replica.numbers.burn()
             store.connection.rollBack()
             store.abandonCapture()
             store.note(error)
@@ -197,7 +197,7 @@ extension Store {
         context.buffer.clear()
         if !connection.isInTransaction { context.recorder?.end() }
         context.setCapturing(true)
-        unwritten.doubtOwnRanges()
+        replica.unwritten.doubtOwnRanges()
     }
 
     /// Brings memory back to what is committed. False when that cannot be read, which leaves the store of no more use.

@@ -8,13 +8,13 @@ import PatinaProtocol
 /// the model.
 ///
 /// Not sendable: one thread owns it. `interrupter` alone may be used from other threads.
-public final class Store {
+public final class Store: TransactionOwner {
     /// Our own identity: the actor of the versions that `transact` makes.
     public let actor: ActorID
     /// How often this database was opened, this time included. Durable before the initializer returns.
     public let generation: UInt64
     /// What is known of every actor's versions: what is on disk, and what is postponed (`UnwrittenRanges`).
-    @exclusivity(unchecked) public internal(set) var ledger = VersionLedger()
+    public var ledger: VersionLedger { replica.ledger }
     /// The error after which the store is of no more use, once one has occurred.
     public internal(set) var failure: StoreError?
 
@@ -22,42 +22,25 @@ public final class Store {
     let options: StoreOptions
     let connection: Connection
     let context: CaptureContext
+    let replica: ReplicaState
+    let backlog: MergeBacklog
+    let statementRunner: StatementRunner
+    let localVersions: LocalVersionWriter
+    let derived: DerivedDataUpdater
+    var keyLists = KeyListCollector()
+    var tombstones = TombstoneCollector()
     /// Where keys come from that a statement leaves out.
     let keySource: KeySource
-    let sites: SiteTable
-    let overlay = ClockOverlay()
-    /// Nil in simulations, where nobody asks.
-    let tally: WriteTally?
-    /// Moves when a change of the schema is committed.
-    private let schemaEpoch = SchemaEpoch()
-    private(set) var hasNewSchema = false
-    /// ANALYZE has run since the last commit.
-    var hasNewStatistics = false
-    /// Index of our own actor in `sites`.
-    private(set) var ownSite: Int
-    @exclusivity(unchecked) var catalog: Catalog
-    @exclusivity(unchecked) var clock: HybridClock
     /// The changes that are kept for programs that follow them all.
     var history: ChangeHistory
-    /// What waits for the schema, equal to what is on disk.
-    var waiting = WaitingTotals()
-    /// What those versions need, as far as they were looked at since the start or the last change of the schema.
-    var waitingReasons = WaitingReasons()
-    var separatePieces = SeparatePieces()
-    @exclusivity(unchecked) var pauses = PauseState()
-    /// Bytes of all chunks that are buffered.
-    var buffered = BufferedBytes()
     /// The persisted members, in ascending order of actor; nil while they are not known.
     private var savedMembers: [MemberRecord]?
-    @exclusivity(unchecked) var unwritten = UnwrittenRanges()
-    @exclusivity(unchecked) var numbers: VersionNumbers
     @exclusivity(unchecked) var files: FileGuard
-    /// What `upkeep` has to do.
-    var upkeepState = UpkeepState()
     /// Set by the simulator alone.
-    @exclusivity(unchecked) package var chaos = Chaos()
-    /// Where the passes of `maintain` stand.
-    var maintenance = MaintenanceCursor()
+    package var chaos: Chaos {
+        get { localVersions.chaos }
+        set { localVersions.chaos = newValue }
+    }
     var catchUp = CatchUpRecord()
     /// What was wrong with the write-ahead log when it was opened, and mended: what had been written last is lost, as after a power loss.
     public let damagedLog: String?
@@ -74,22 +57,22 @@ public final class Store {
     /// What the owner should know of a database that was there before it became one of ours.
     public private(set) var notes: [String]
     /// Whoever runs other transactions on this store can have long merges give way to them.
-    public var courtesy = MergeCourtesy()
-    @exclusivity(unchecked) var crashGuard = CrashGuard()
+    public var courtesy: MergeCourtesy {
+        get { backlog.courtesy }
+        set { backlog.courtesy = newValue }
+    }
     private var isCommitting = false
     /// A transaction was taken back, and what it changed in memory could not be read again: that comes before the next one.
     private var isMemoryStale = false
     /// Other connections can read beside this one.
     private var isShared: Bool
     private(set) var isClosed = false
-    var lacked = LackedNames()
     var copies = StoreCopies()
-    var derived = DerivedState()
     let indexAlarm: IndexAlarm
-    /// Values that waited for a schema to take them, and that the transaction at hand has overwritten.
-    var forgottenHeld = HeldTotals()
-    lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
     let logsWrites: Bool
+
+    var catalog: Catalog { replica.catalog }
+    var clocks: ClockTables { replica.clocks }
 
     /// Opens a database, and makes it one of ours when it is new or a plain SQLite database. One of Corrosion is taken over with its
     /// history, and kept beside it as `PATH.corrosion`.
@@ -115,15 +98,16 @@ public final class Store {
         do throws(StoreError) {
             if case .file = location { fileLock = try FileLock(connection) }
             connection.makesGuards = options.guardsTables
-            let begun = try Self.attachPages(connection, options)
-            let reservation = options.reservesVersions ? try Self.openReservation(location) : nil
+            let opener = DatabaseOpener(connection: connection, options: options)
+            let begun = try opener.attachPages()
+            let reservation = options.reservesVersions ? try ReservationFile.open(beside: location) : nil
             let mended = try LogDamage.mend(location, reservation)
             defer { mended?.1.close() }
             damagedLog = mended?.0.description
             if case .file(let path) = location { keptFiles = KeptFiles.all(of: path) } else { keptFiles = [] }
             var existing: ExistingDatabase?
             if case .file(let path) = location, !options.simulated { existing = try ExistingDatabase(connection, path: path, options) }
-            try Self.configure(connection, location, options)
+            try opener.configure(for: location)
             try existing?.prepare()
             notes = existing?.notes ?? []
             AllowedSQL.dropModules(of: connection)
@@ -133,10 +117,8 @@ public final class Store {
             // with an error of the table's constructor in place of the interruption. Nobody interrupts a simulated node.
             if options.pages == nil { _ = try connection.prepareUncached(SavepointModule.enlist) }
             context.watchLog()
-            let identity = if let begun { begun } else { try Self.openIdentity(connection, options, reservation) }
-            sites = identity.sites
-            ownSite = identity.site
-            actor = sites.actors[ownSite]
+            let identity = if let begun { begun } else { try opener.openIdentity(reservation) }
+            actor = identity.sites.actors[identity.site]
             generation = identity.plan.generation
             history = ChangeHistory(generation: identity.plan.generation)
             life = MemberLife(
@@ -144,15 +126,17 @@ public final class Store {
                 homeFloor: identity.homes.last?.floor ?? 0, head: identity.plan.head, homes: identity.homes)
             former = identity.former
             if mended == nil, let loss = identity.loss { notes.append(loss) }
-            numbers = VersionNumbers(
+            let numbers = VersionNumbers(
                 actor: actor, generation: generation, floor: identity.plan.floor, reserved: identity.reserved, reservation: reservation)
             keySource = try KeySource(connection, context, actor: actor, generation: generation, wall: options.wallClock())
             isEmpty = identity.isEmpty
-            catalog = try Self.openCatalog(connection, options, isEmpty: isEmpty)
+            let catalog = try opener.openCatalog(isEmpty: isEmpty)
             options.giveRetentions(to: catalog)
             try ExactValues.watch(catalog.tables, connection, isFresh: true)
             let pages: PageWatch? = if case .file = location, !options.simulated { PageWatch(reservation?.readWitness()) } else { nil }
             files = try FileGuard(connection, lock: lock, fileLock: fileLock, pages: pages)
+            replica = ReplicaState(
+                connection, context, sites: identity.sites, ownSite: identity.site, catalog: catalog, numbers: numbers, options: options)
         } catch {
             fileLock?.release()
             // Where there was no room, moving the log would use up what is kept for another try.
@@ -164,37 +148,39 @@ public final class Store {
         self.options = options
         indexAlarm = IndexAlarm(location, options)
         logsWrites = options.writeLog != nil
-        tally = options.simulated ? nil : WriteTally()
+        backlog = MergeBacklog(replica)
+        statementRunner = StatementRunner(replica, indexAlarm)
+        localVersions = LocalVersionWriter(replica)
+        derived = DerivedDataUpdater(replica, generation: generation)
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
         self.connection = connection
         self.context = context
         context.recorder = options.feed.map { ChangeRecorder($0) }
-        clock = HybridClock()
         context.schemaChanged(catalog)
-        tally?.follow(catalog)
-        showNextVersion()
-        if !options.tombstoneRules.isEmpty { maintenance.openedAt = options.wallClock() }
+        replica.tally?.follow(catalog)
+        replica.showNextVersion()
+        if !options.tombstoneRules.isEmpty { tombstones.openedAt = options.wallClock() }
         if isEmpty { savedMembers = [] }
         guard !isEmpty || logsWrites else {
-            upkeepState = .nothing
+            replica.upkeepState = .nothing
             return
         }
         do throws(StoreError) {
-            try settleTriggers()
-            try dropOldParts()
+            try replica.settleTriggers()
+            try backlog.dropOldParts(self)
             try reloadLedger()
             try clocks.refresh(fromStart: true)
             try foldClocksOfFormerIdentity()
-            try restoreClock()
+            try replica.restoreClock()
             try reissueFormerVersions()
             try history.reload(connection)
-            renumberedTables = try adoptNewRowNumbers()
-            try restoreGuards()
-            try openDerivedData()
+            renumberedTables = try RowRenumbering(clocks: clocks).run(self, context)
+            try SchemaEditor(replica).restoreGuards(self)
+            try derived.open(self)
             try openPauses()
             try openWriteLog()
-            problems += try triggersOfOthers()
-            notes += try UnsentRows.send(self)
+            problems += try SchemaEditor(replica).triggersOfOthers()
+            notes += try UnsentRows.send(with: localVersions, self)
         } catch {
             close()
             throw error
@@ -203,26 +189,18 @@ public final class Store {
 
     deinit { close() }
 
-    static func openReservation(_ location: StoreLocation) throws(StoreError) -> ReservationFile? {
-        switch location {
-        case .file(let path): try ReservationFile(database: path, vfs: nil)
-        case .virtual(let vfs, let path): try ReservationFile(database: path, vfs: vfs)
-        case .memory, .immutable: nil
-        }
-    }
-
     /// Closes the connection. Everything that was acknowledged is in the database. May be called twice.
     public func close() {
         guard !isClosed else { return }
         // SQLite moves the log when it closes the database.
         if files.isWatching { lookAfterFile(hasFailed: false) }
-        if failure == nil { try? closeCatchUpRecord() }
+        if failure == nil { try? catchUp.close(replica, self) }
         if failure == nil { try? writePostponedRanges() }
         isClosed = true
         copies = StoreCopies()
         moveLogAtEnd()
-        if failure == nil { numbers.release(heard: ledger.head(of: actor)) }
-        numbers.reservation?.close()
+        if failure == nil { replica.numbers.release(heard: ledger.head(of: actor)) }
+        replica.numbers.reservation?.close()
         context.phase = .own
         connection.rollBack()
         catalog.dropStatements()
@@ -247,7 +225,7 @@ public final class Store {
         try checkUsable()
         try shareMemory()
         return ReaderSource(
-            location: location, options: options, epoch: schemaEpoch, notes: unwritten.notes, activity: tally?.activity, alarm: indexAlarm)
+            location: location, options: options, epoch: replica.schemaEpoch, notes: replica.unwritten.notes, activity: replica.tally?.activity, alarm: indexAlarm)
     }
 
     /// Lets others at a database in memory that was this connection's alone.
@@ -262,8 +240,8 @@ public final class Store {
 
     /// Does what a node asks for. Never throws: what fails is in the result, and in `failure` when it is for good.
     public func perform(_ operation: StoreOperation) -> StoreResult {
-        if !crashGuard.isSplitting { courtesy.begin() }
-        if crashGuard.splitsBatches, case .apply(let chunks, let empties) = operation { return applyIsolated(chunks, empties) }
+        if !replica.crashGuard.isSplitting { courtesy.begin() }
+        if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = operation { return applyIsolated(chunks, empties) }
         do throws(StoreError) {
             try checkUsable()
             switch operation {
@@ -274,7 +252,7 @@ public final class Store {
             case .read(let request):
                 if let task = request.copy { return .copied(try carryOut(task)) }
                 if case .repair(let table, let present, let row)? = request.audit {
-                    return .audited(try repair(table, present: present, row))
+                    return .audited(try RowRepairer(replica: replica).repair(table, present: present, row, self))
                 }
                 // What is served is what the database knows.
                 try writePostponedRanges()
@@ -315,19 +293,19 @@ public final class Store {
         guard error.isFatal, failure == nil else { return }
         // A file that somebody has overwritten looks damaged.
         if files.isWatching, !connection.isInTransaction { lookAfterFile(hasFailed: true) }
-        if failure == nil { crashGuard.failed(with: error) }
+        if failure == nil { replica.crashGuard.failed(with: error) }
         failure = failure ?? error
     }
 
     /// Runs `body` in a write transaction that holds the write lock from the start. When anything fails, everything is taken back;
     /// what `body` may have changed in memory is read again if `changesMemory` says so.
     func write<Result>(changesMemory: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
-        let changes = overlay.changes
-        defer { crashGuard.endTransaction() }
+        let changes = replica.overlay.changes
+        defer { replica.crashGuard.endTransaction() }
         do throws(StoreError) {
             try beginWriting()
             let result = try body()
-            crashGuard.willCommit()
+            replica.crashGuard.willCommit()
             context.phase = .own
             isCommitting = true
             try commitWriting()
@@ -335,17 +313,17 @@ public final class Store {
             return result
         } catch {
             context.phase = .own
-            if isCommitting { numbers.burn() }
+            if isCommitting { replica.numbers.burn() }
             isCommitting = false
             connection.rollBack()
             context.buffer.clear()
             context.recorder?.end()
             context.setCapturing(true)
-            unwritten.doubtOwnRanges()
+            replica.unwritten.doubtOwnRanges()
             note(error)
             if failure == nil, !isMemoryStale {
                 isMemoryStale = true
-                try restoreClocks(changes: changes)
+                try replica.restoreClocks(changes: changes)
                 if changesMemory { try reloadMemory() }
                 isMemoryStale = false
             }
@@ -358,20 +336,22 @@ public final class Store {
     func beginWriting() throws(StoreError) {
         try refreshStaleMemory()
         try connection.beginWriting()
-        tally?.clear()
-        files.willWrite(connection, numbers.reservation)
+        replica.tally?.clear()
+        files.willWrite(connection, replica.numbers.reservation)
         try noticeOtherWriters()
-        if let recorder = context.recorder { try beginRecording(recorder) }
+        if let recorder = context.recorder {
+            try recorder.begin(catalog, connection, hasNewSchema: replica.hasNewSchema, keepsHistory: history.floor != nil)
+        }
     }
 
     func commitWriting() throws(StoreError) {
         try commitTold()
-        tally?.commit(sites)
-        if hasNewSchema || hasNewStatistics {
-            (hasNewSchema, hasNewStatistics) = (false, false)
-            schemaEpoch.advance()
+        replica.tally?.commit(replica.sites)
+        if replica.hasNewSchema || statementRunner.hasNewStatistics {
+            (replica.hasNewSchema, statementRunner.hasNewStatistics) = (false, false)
+            replica.schemaEpoch.advance()
         }
-        files.hasCommitted(connection, numbers.reservation)
+        files.hasCommitted(connection, replica.numbers.reservation)
         moveLongLog()
     }
 
@@ -385,9 +365,9 @@ public final class Store {
 
     func reloadMemory() throws(StoreError) {
         savedMembers = nil
-        try sites.reload(connection)
+        try replica.sites.reload(connection)
         try reloadLedger()
-        if try connection.integer("PRAGMA schema_version") != catalog.schemaVersion { try reloadCatalog() }
+        if try connection.integer("PRAGMA schema_version") != catalog.schemaVersion { try replica.reloadCatalog() }
         catalog.dropped = try SchemaBookkeeping.readDropped(connection)
         try catalog.readHeld(connection)
         try clocks.refresh(fromStart: true)
@@ -397,52 +377,27 @@ public final class Store {
     func reloadAfterInstallation() throws(StoreError) {
         context.recorder?.hasForeignChanges = true
         dropTakenCopy()
-        beginCatchingUp()
-        unwritten.postponed = PostponedRanges()
-        unwritten.notes.forget()
+        catchUp.begin(options)
+        replica.unwritten.postponed = PostponedRanges()
+        replica.unwritten.notes.forget()
         try files.acceptAll(connection)
         try history.reload(connection)
-        try sites.reload(connection)
-        guard let site = sites.ordinal(of: actor) else {
+        try replica.sites.reload(connection)
+        guard let site = replica.sites.ordinal(of: actor) else {
             throw .corrupt(message: "\(connection.name): the database's own actor is not among its sites")
         }
-        ownSite = site
-        try reloadCatalog()
-        tally?.follow(catalog, areReplaced: true)
+        replica.ownSite = site
+        try replica.reloadCatalog()
+        replica.tally?.follow(catalog, areReplaced: true)
         try reloadMemory()
         // Versions of the snapshot's actor whose clocks it had not folded.
         try foldClocksOfFormerIdentity()
-        try openDerivedData()
+        try derived.open(self)
         try openWriteLog()
     }
 
-    func reloadCatalog() throws(StoreError) {
-        catalog.dropStatements()
-        connection.dropStatements()
-        visibleSchemas.forget()
-        catalog = try Catalog.load(from: connection)
-        options.giveRetentions(to: catalog)
-        clocks.noteTombstones()
-        if isPausing { markPausedTables() }
-        try ExactValues.watch(catalog.tables, connection, isFresh: false)
-        try settleTriggers()
-        // Now, should the pages have been replaced under the readers; and again after a commit.
-        schemaEpoch.advance()
-        hasNewSchema = true
-        context.recorder?.isReshaped = true
-        context.schemaChanged(catalog)
-        tally?.follow(catalog)
-    }
-
     func reloadLedger() throws(StoreError) {
-        ledger = try unwritten.reload(connection, sites, ownSite: ownSite)
-        waiting = try SchemaBookkeeping.readWaitingTotals(connection)
-        buffered = BufferedBytes()
-    }
-
-    /// Timestamps never fall behind our own last transaction, even when the system's clock was set back while we were away.
-    private func restoreClock() throws(StoreError) {
-        guard let last = try Bookkeeping.readNewestTimestamp(connection, site: ownSite) else { return }
-        clock.observe(last, wall: last.unixNanoseconds)
+        try replica.reloadLedger()
+        try backlog.reload()
     }
 }

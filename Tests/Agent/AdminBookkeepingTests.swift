@@ -34,7 +34,7 @@ struct AdminBookkeepingTests {
         try #require(versions[4].count > 1)
         let chunks = versions[0] + versions[4].dropFirst() + versions[6]
         _ = try store.apply(chunks, [EmptyVersions(actor: Self.ghost, versions: 4...4)])
-        let site = try #require(store.sites.ordinal(of: Self.ghost))
+        let site = try #require(store.replica.sites.ordinal(of: Self.ghost))
         try store.write { () throws(StoreError) in
             for chunk in versions[5] { try Bookkeeping.bufferChunk(store.connection, site: site, chunk) }
         }

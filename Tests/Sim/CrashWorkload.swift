@@ -162,7 +162,7 @@ struct CrashWorkload {
     private mutating func note(_ store: Store, _ disk: SimulatedDisk, version: UInt64?) throws {
         states.append(
             State(
-                position: disk.recording?.count ?? 0, ledger: try VersionLedger(store.connection, store.sites).fingerprint,
+                position: disk.recording?.count ?? 0, ledger: try VersionLedger(store.connection, store.replica.sites).fingerprint,
                 content: try store.contentFingerprint(), version: version))
     }
 

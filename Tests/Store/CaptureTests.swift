@@ -299,7 +299,7 @@ struct CaptureTests {
             "CREATE TABLE plain (x)", "CREATE TRIGGER copy AFTER UPDATE ON t BEGIN INSERT INTO plain VALUES (new.v); END",
         ] { try store.connection.execute(sql) }
         // As after any change of the schema by others.
-        try store.reloadCatalog()
+        try store.replica.reloadCatalog()
         for statements in [["INSERT INTO t VALUES ('a', 1)"], ["INSERT INTO v VALUES ('b')"], ["UPDATE t SET v = 2"], ["DELETE FROM t"]] {
             other.take(try store.transact(statements.map { Statement($0) }).chunks)
             #expect(try store.text("SELECT * FROM log ORDER BY id") == other.text("SELECT * FROM log ORDER BY id"))

@@ -95,7 +95,7 @@ struct ClockBatchTests {
         #expect(try stored(store, table) == [])
         try put(store, table, rows: 8, isNew: { _ in true }, { [9, UInt8($0)] }, writes: true)
         #expect(try stored(store, table) == Set((0..<8).map { [9, UInt8($0)] }))
-        #expect(store.overlay.entries.isEmpty)
+        #expect(store.replica.overlay.entries.isEmpty)
     }
 
     @Test("clock batch: rows inserted, changed, folded and merged have the clocks that one at a time gives", arguments: counts)

@@ -124,21 +124,21 @@ struct ClockFoldingTests {
         defer { store.close() }
         let numbers = "WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 100) "
         try store.run("\(numbers) INSERT INTO n SELECT i, 0 FROM c")
-        #expect(store.overlay.entries.isEmpty)
+        #expect(store.replica.overlay.entries.isEmpty)
         for id in 1...100 {
             try store.run("UPDATE n SET a = 1 WHERE id = \(id)")
-            #expect(store.overlay.weight <= 40)
+            #expect(store.replica.overlay.weight <= 40)
         }
-        #expect(!store.overlay.entries.isEmpty)
+        #expect(!store.replica.overlay.entries.isEmpty)
         try store.run("UPDATE n SET a = a + 1")
-        #expect(store.overlay.entries.isEmpty)
+        #expect(store.replica.overlay.entries.isEmpty)
         try store.run("UPDATE n SET a = 7 WHERE id < 5")
-        #expect(store.overlay.entries.count == 4)
+        #expect(store.replica.overlay.entries.count == 4)
         try store.run("UPDATE n SET a = 8 WHERE id < 5")
-        #expect(store.overlay.entries.count == 4)
+        #expect(store.replica.overlay.entries.count == 4)
         try store.expectSound()
         try store.foldClocks()
-        #expect(store.overlay.entries.isEmpty && store.overlay.bytes.isEmpty)
+        #expect(store.replica.overlay.entries.isEmpty && store.replica.overlay.bytes.isEmpty)
         try store.expectSound()
     }
 
@@ -152,18 +152,18 @@ struct ClockFoldingTests {
         var random = Random(seed: 3)
         var (worst, passes, peak) = (0, 0, 0)
         for _ in 0..<4_000 {
-            let (done, folded) = (store.overlay.pass?.done, store.overlay.folded)
-            let before = store.overlay.entries.count
+            let (done, folded) = (store.replica.overlay.pass?.done, store.replica.overlay.folded)
+            let before = store.replica.overlay.entries.count
             try store.run("UPDATE n SET a = a + 1 WHERE id = \(1 + random.below(2_000))")
             // What one transaction brought to the tables: a step of a pass, or all of it.
-            let isEnd = store.overlay.folded != folded
-            let total = isEnd ? before - (done ?? 0) : (store.overlay.pass?.done ?? 0) - (done ?? 0)
+            let isEnd = store.replica.overlay.folded != folded
+            let total = isEnd ? before - (done ?? 0) : (store.replica.overlay.pass?.done ?? 0) - (done ?? 0)
             if !isEnd { worst = max(worst, total) }
             if isEnd { passes += 1 }
-            peak = max(peak, store.overlay.weight)
+            peak = max(peak, store.replica.overlay.weight)
         }
         #expect(passes > 4)
-        #expect(worst == Store.foldedByTheWay)
+        #expect(worst == LocalVersionWriter.foldedByTheWay)
         // Never full, so that no transaction has to fold all of it.
         #expect(peak < 700)
         try store.expectSound()
@@ -174,9 +174,9 @@ struct ClockFoldingTests {
             try store.run("UPDATE n SET a = -1 WHERE id = 5")
             try store.expectSound()
         }
-        #expect(rounds >= 1 && store.overlay.entries.count <= 1)
+        #expect(rounds >= 1 && store.replica.overlay.entries.count <= 1)
         #expect(try !store.maintain(.clocks))
-        #expect(store.overlay.entries.isEmpty)
+        #expect(store.replica.overlay.entries.isEmpty)
         try store.expectSound()
     }
 

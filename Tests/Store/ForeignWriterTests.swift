@@ -117,7 +117,7 @@ final class ForeignWriterTests {
     func earlierGuards() throws {
         let store = try makeStore("db")
         for table in ["t", "t__patina_clock", "__patina_meta"] {
-            try store.dropGuards(table)
+            try SchemaEditor(store.replica).dropGuards(table)
             let column = table == "t" ? "id" : "key"
             try store.connection.execute(
                 """

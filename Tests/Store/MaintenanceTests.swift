@@ -118,7 +118,7 @@ struct MaintenanceTests {
         let harness = harness("maintenance-many")
         let store = try store(harness, 1)
         defer { store.close() }
-        let rows = Store.maintenanceRows * 2 + 7
+        let rows = MaintenanceStep.rows * 2 + 7
         try store.run(
             """
             INSERT INTO t (id) SELECT 'k' || value FROM (
@@ -130,7 +130,7 @@ struct MaintenanceTests {
         harness.clock.nanoseconds += 11 * Self.hour
         while try store.maintain(.clocks) {}
         #expect(try store.maintain(.tombstones))
-        #expect(try tombstones(store) == 2 * rows - Store.maintenanceRows)
+        #expect(try tombstones(store) == 2 * rows - MaintenanceStep.rows)
         #expect(try pass(store, .tombstones) >= 3)
         #expect(try tombstones(store) == 0)
         try store.expectSound()
@@ -402,7 +402,7 @@ struct MaintenanceTests {
         // Where deletions are forgotten, an insertion leaves a sentinel, and its version never comes to nothing.
         let store = try store(harness, 1, hours: nil)
         defer { store.close() }
-        let rows = Store.maintenanceRows * 3 + 5
+        let rows = MaintenanceStep.rows * 3 + 5
         let fill =
             """
             SELECT 'k' || value, 1 FROM (

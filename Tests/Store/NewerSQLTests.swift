@@ -61,7 +61,7 @@ struct NewerSQLTests {
         #expect(try store.run("ANALYZE").version == nil)
         #expect(try store.text("SELECT DISTINCT tbl, stat FROM sqlite_stat1") == ["t|1000 1"])
         store.take(try peer.run("INSERT INTO t SELECT value, value FROM generate_series(1, 500)").chunks)
-        try store.reloadCatalog()
+        try store.replica.reloadCatalog()
         #expect(!store.connection.isForeignlyShaped)
         store.take(try peer.run("UPDATE t SET v = v + 1").chunks)
         var (statement, seen) = (sqlite3_next_stmt(store.connection.handle, nil), 0)
@@ -79,7 +79,7 @@ struct NewerSQLTests {
         try store.expectSound()
         // As another program leaves them.
         try store.connection.execute("ANALYZE")
-        #expect(try store.hasStatisticsOfOthers())
+        #expect(try store.connection.hasStatisticsOfOthers())
     }
 
     @Test("statistics: ANALYZE between writes and savepoints leaves the transaction's version whole")

@@ -36,7 +36,7 @@ final class QuarantineTests {
         guard case .applied(let changes, let refused) = store.perform(.apply(chunks: first + bad + last, empties: [])) else {
             throw StoreError.closed
         }
-        #expect(refused == bad.map { store.quarantineRefusal(of: $0.id) })
+        #expect(refused == bad.map { CrashGuard.refusal(of: $0.id) })
         #expect(changes == (first + last).map { .completed(writer.actor, versions: $0.id.version...$0.id.version) })
         #expect(note[0] == 0)
         let served = try store.serve([.versions(writer.actor, bad[0].id.version...bad[0].id.version)])
@@ -52,7 +52,7 @@ final class QuarantineTests {
         store.adopt(policy(.merges))
         let chunks = try writer.run("INSERT INTO t VALUES (1, 'a')").chunks
         let result = store.perform(.apply(chunks: chunks, empties: [EmptyVersions(actor: writer.actor, versions: 2...3)]))
-        #expect(result == .applied(changes: [], refused: [store.quarantineRefusal(of: chunks[0].id)]))
+        #expect(result == .applied(changes: [], refused: [CrashGuard.refusal(of: chunks[0].id)]))
     }
 
     @Test("quarantine: a held value stays held while the others are retried, and is written after its release")

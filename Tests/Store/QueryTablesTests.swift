@@ -156,7 +156,7 @@ struct QueryTablesTests {
                 #expect(try reader.text("SELECT crsql_db_version()") == ["\(version)"])
             }
             store.take(lost.chunks)
-            #expect(!store.unwritten.postponed.isEmpty, "the case is about a version that is not written yet")
+            #expect(!store.replica.unwritten.postponed.isEmpty, "the case is about a version that is not written yet")
             let versions = ["x\(store.actor.hexadecimal)|3", "x\(other.actor.hexadecimal)|2"]
             #expect(try reader.text("SELECT * FROM crsql_db_versions") == versions)
             try store.writePostponedRanges()

@@ -81,7 +81,7 @@ struct ReservationTests {
         let schema = "CREATE TABLE t (id INTEGER PRIMARY KEY, v)"
         _ = try store.applySchema([SchemaFile(path: "s", text: schema)])
         #expect(try store.run("INSERT INTO t VALUES (1, 1)").version == 1)
-        #expect(store.numbers.reserved == VersionReservation.block)
+        #expect(store.replica.numbers.reserved == VersionReservation.block)
         // What the same actor wrote in another life, as a peer has it.
         let former = try harness.store(1, schema: schema)
         defer { former.close() }
@@ -91,8 +91,8 @@ struct ReservationTests {
         store.take(last.chunks)
         let next = try #require(try store.run("INSERT INTO t VALUES (2, 1)").version)
         #expect(next > 1 << 35)
-        #expect(store.numbers.reserved == next - 1 + VersionReservation.block)
-        #expect(try ReservationFile(database: path, vfs: nil).found?.record?.versions == store.numbers.reserved)
+        #expect(store.replica.numbers.reserved == next - 1 + VersionReservation.block)
+        #expect(try ReservationFile(database: path, vfs: nil).found?.record?.versions == store.replica.numbers.reserved)
         #expect(try store.text("SELECT id FROM t ORDER BY id") == ["1", "2", "77"])
         try store.expectSound()
     }

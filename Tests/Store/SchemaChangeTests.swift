@@ -90,7 +90,7 @@ struct SchemaChangeTests {
         // One from an earlier version is replaced.
         try store.connection.execute("DROP INDEX i")
         try store.connection.execute("CREATE INDEX i ON t (b, b)")
-        try store.reloadCatalog()
+        try store.replica.reloadCatalog()
         #expect(try apply(store, table + "CREATE INDEX i ON t (b, b)").createdIndexes == ["i"])
         #expect(try store.text("SELECT e FROM t WHERE (a, b) IN (SELECT 123, 2)") == ["5"])
     }

@@ -116,7 +116,7 @@ struct TableRebuildTests {
         try store.run("INSERT INTO t (id) VALUES (1), (2), (3)")
         try store.connection.execute("CREATE TABLE log (id)")
         try store.connection.execute("CREATE TRIGGER logs AFTER DELETE ON t BEGIN INSERT INTO log VALUES (old.id); END")
-        try store.reloadCatalog()
+        try store.replica.reloadCatalog()
         #expect(try apply(store, table("v COLLATE NOCASE, w")).notes == [])
         try store.finishUpkeep()
         try store.run("DELETE FROM t WHERE id = 2")

@@ -184,7 +184,7 @@ struct TombstoneRuleTests {
 
     @Test("tombstone rules: a pass removes no more of a table than it may, also over several steps")
     func limit() throws {
-        let most = Int64(Store.maintenanceRows + 10)
+        let most = Int64(MaintenanceStep.rows + 10)
         let cluster = try Cluster(1) { $0.tombstonesPerPass = Int(most) }
         try cluster.write(
             0, "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT \(most + 5)) INSERT INTO long SELECT 'x', i, 1 FROM n",

@@ -184,7 +184,7 @@ struct VectorReplay {
             guard let column = table.columnNumbers[change.cid] else { throw UnsupportedCase(reason: "unknown column \(change.cid)") }
             row.cells = [CellChange(column: column, columnVersion: columnVersion, sequence: sequence, value: change.val?.value ?? .null)]
         }
-        let site = try store.sites.makeOrdinal(of: origin, store.connection)
+        let site = try store.replica.sites.makeOrdinal(of: origin, store.connection)
         var merger = RowMerger(catalog: store.catalog, clocks: store.clocks, site: site, version: version)
         merger.keepsMissedValues = keepsMissedValues
         try merger.merge(row, into: table, key: keyValues)

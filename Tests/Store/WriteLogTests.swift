@@ -74,7 +74,7 @@ struct WriteLogTests {
         clock.nanoseconds += 61_000_000_000
         try store.run("DELETE FROM a")
         #expect(try store.maintain(.vacuum))
-        #expect(try count() == 301 - Store.maintenanceRows)
+        #expect(try count() == 301 - MaintenanceStep.rows)
         while try store.maintain(.vacuum) {}
         #expect(try store.text(Self.entries) == ["(none)|a|0|0|500"])
     }

@@ -221,3 +221,19 @@ public enum Backup {
         do { return try body() } catch { throw .store(error) }
     }
 }
+
+extension Backup {
+    /// Gives a backup the table `__corro_state`. Who seeds a new cluster from a backup of Corrosion writes its `cluster_id` there, and a
+    /// node that is restored from this one follows that too.
+    package static func addCorrosionState(to backup: String) throws(BackupError) {
+        do throws(StoreError) {
+            let connection = try Connection(.file(backup), readOnly: false, userStatementLimit: 0)
+            defer { connection.close() }
+            try connection.execute("BEGIN IMMEDIATE")
+            try ClusterChoice.makeCorrosionTable(connection)
+            try connection.execute("COMMIT")
+        } catch {
+            throw .store(error)
+        }
+    }
+}

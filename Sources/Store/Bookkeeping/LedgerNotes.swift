@@ -44,17 +44,6 @@ final class LedgerNotes: Sendable {
     }
 }
 
-extension Store {
-    /// Keeps what is known of numbers that were skipped, for the next start: a node that has just begun could not tell them from versions
-    /// that it lacks.
-    package func keep(_ versions: AbsentVersions) throws(StoreError) {
-        try checkUsable()
-        try write { () throws(StoreError) in try AbsentVersions.write(versions.bytes, connection) }
-    }
-
-    /// What was kept last; empty when nothing was.
-    package func absentVersions() throws(StoreError) -> [UInt8] { try AbsentVersions.read(connection) }
-}
 
 extension AbsentVersions {
     /// The name in `__patina_meta`.

@@ -25,9 +25,15 @@ struct UnwrittenRanges {
     /// Own versions since the range of our own complete versions was last written.
     var ownVersions = Self.ownVersionLimit
     /// The end of the last written range of each other site; a site that is missing has none.
-    fileprivate var ends: [UInt64] = []
+    private var ends: [UInt64] = []
     /// Versions of other actors past those ends, at most.
-    fileprivate(set) var foundByRow = 0
+    private(set) var foundByRow = 0
+
+    /// How far the ranges are written. It is saved before a transaction and restored after a rollback.
+    var progress: (ends: [UInt64], foundByRow: Int) {
+        get { (ends, foundByRow) }
+        set { (ends, foundByRow) = newValue }
+    }
 
     /// Reads the ledger, and finds out how far the ranges lag behind it.
     mutating func reload(_ connection: Connection, _ sites: SiteTable, ownSite: Int) throws(StoreError) -> VersionLedger {
@@ -131,32 +137,13 @@ struct UnwrittenRanges {
     private func end(of site: Int) -> UInt64 { site < ends.count ? ends[site] : 0 }
 }
 
-extension Store {
-    var books: UnwrittenRanges.Books { UnwrittenRanges.Books(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
-
-    /// The complete versions of an actor that a process which ends now finds again when it is started.
-    package func lastingVersions(of actor: ActorID) -> IntervalSet {
-        var versions = ledger[actor]?.complete ?? IntervalSet()
-        for (site, postponed) in unwritten.postponed.sites where sites.actors[site] == actor { versions.remove(postponed) }
-        return versions
-    }
-
-    /// Writes what is known of versions of which nothing won. Does nothing when there is nothing of the kind.
-    func writePostponedRanges() throws(StoreError) {
-        let postponed = unwritten.postponed
-        guard !postponed.isEmpty else { return }
-        try writeRanges { () throws(StoreError) in try unwritten.write(postponed.sites, books) }
-        unwritten.postponed = PostponedRanges()
-    }
-
-    /// A transaction that writes ranges, and changes nothing else in memory. When it fails they count as unwritten again.
-    func writeRanges(_ body: () throws(StoreError) -> Void) throws(StoreError) {
-        let (ends, foundByRow) = (unwritten.ends, unwritten.foundByRow)
-        do throws(StoreError) {
-            try write(body)
-        } catch {
-            (unwritten.ends, unwritten.foundByRow) = (ends, foundByRow)
-            throw error
+extension LedgerEntry {
+    /// The range of complete versions that a complete version lies in.
+    func completeRange(holding version: UInt64) -> ClosedRange<UInt64> {
+        if version <= contiguous { return 1...contiguous }
+        guard let range = beyond.ranges.first(where: { $0.contains(version) }) else {
+            preconditionFailure("version \(version) is complete")
         }
+        return range
     }
 }

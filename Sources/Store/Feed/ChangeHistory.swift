@@ -102,17 +102,6 @@ extension Connection {
     }
 }
 
-extension Store {
-    /// Keeps all changes from now on, for programs that follow them (`Subscriptions.followChanges`), until nobody has asked for a week.
-    public func keepChangeHistory() throws(StoreError) {
-        try checkUsable()
-        guard context.recorder != nil else { return }
-        let now = options.wallClock() / 1_000_000_000
-        guard history.floor == nil || history.isAgeing(now) else { return }
-        try write { () throws(StoreError) in try history.keep(connection, generation: generation, now: now) }
-        context.recorder?.lookAgain()
-    }
-}
 
 extension CommittedChanges {
     /// How many numbers the changes take in the history.

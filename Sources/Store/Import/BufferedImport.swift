@@ -16,11 +16,16 @@ struct BufferedImport {
         let timestamp: HybridTimestamp
     }
 
-    private let store: Store
+    private let replica: ReplicaState
+    private let apply: ([Chunk]) throws(StoreError) -> Void
     private var batch: [Chunk] = []
     private var bytes = 0
 
-    init(_ store: Store) { self.store = store }
+    /// - Parameter apply: merges a batch of chunks in a transaction.
+    init(_ replica: ReplicaState, apply: @escaping ([Chunk]) throws(StoreError) -> Void) {
+        self.replica = replica
+        self.apply = apply
+    }
 
     mutating func run(_ pace: TakeOverPace) throws(StoreError) {
         pace.begin("merging buffered changes")
@@ -37,12 +42,12 @@ struct BufferedImport {
     }
 
     private mutating func merge() throws(StoreError) {
-        _ = try store.apply(batch, [])
+        try apply(batch)
         (batch, bytes) = ([], 0)
     }
 
     private func spans() throws(StoreError) -> [Span] {
-        let rows = try store.connection.prepareUncached(
+        let rows = try replica.connection.prepareUncached(
             "SELECT site_id, db_version, start_seq, end_seq, last_seq, ts FROM __corro_seq_bookkeeping ORDER BY 1, 2, 3")
         var spans: [Span] = []
         while try rows.step() {
@@ -58,7 +63,7 @@ struct BufferedImport {
 
     /// The chunk that begins at a sequence number; nil when it would have a change that cannot be placed.
     private func chunk(of span: Span, from first: UInt64, _ pace: TakeOverPace) throws(StoreError) -> Chunk? {
-        let changes = try store.connection.statement(
+        let changes = try replica.connection.statement(
             """
             SELECT seq, "table", pk, cl, cid, col_version, val, CAST(val AS TEXT) FROM __corro_buffered_changes
             WHERE site_id = ?1 AND db_version = ?2 AND seq BETWEEN ?3 AND ?4 ORDER BY seq
@@ -70,7 +75,7 @@ struct BufferedImport {
         defer { changes.reset() }
         var (changeset, size, last) = (Changeset(), 0, span.sequences.upperBound)
         while try changes.step() {
-            guard size < store.options.limits.chunkBytes else {
+            guard size < replica.options.limits.chunkBytes else {
                 last = changes.unsigned(0) - 1
                 break
             }
@@ -84,7 +89,7 @@ struct BufferedImport {
 
     /// False for a table or column that is not here, as the changes of cr-sqlite's second wire format seem to have.
     private func add(_ change: PreparedStatement, to changeset: inout Changeset) -> Bool {
-        guard let table = store.catalog.table(named: change.text(1)) else { return false }
+        guard let table = replica.catalog.table(named: change.text(1)) else { return false }
         let index = changeset.tables.firstIndex { $0.name == table.name } ?? changeset.tables.count
         if index == changeset.tables.count {
             changeset.tables.append(Changeset.Table(name: table.name, columns: table.columns.map(\.name)))

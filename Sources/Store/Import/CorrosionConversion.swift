@@ -22,7 +22,7 @@ struct CorrosionConversion {
         }
         try store.reloadMemory()
         if hasBuffered {
-            var buffered = BufferedImport(store)
+            var buffered = BufferedImport(store.replica) { (chunks) throws(StoreError) in _ = try store.apply(chunks, []) }
             try buffered.run(pace)
             try store.writePostponedRanges()
         }
@@ -47,7 +47,7 @@ struct CorrosionConversion {
             store.context.setCapturing(false)
             try ExactValues.unwatch(store.connection)
             let result = try body()
-            try store.reloadCatalog()
+            try store.replica.reloadCatalog()
             store.context.setCapturing(true)
             return result
         }
@@ -59,12 +59,12 @@ struct CorrosionConversion {
         // Not the survey's: Corrosion may have written since.
         let layout = try CorrosionLayout(connection, name: survey.path)
         let books = try CorrosionBooks(layout, own: store.actor)
-        for writer in books.actors { _ = try store.sites.makeOrdinal(of: writer, connection) }
+        for writer in books.actors { _ = try store.replica.sites.makeOrdinal(of: writer, connection) }
         try connection.guardingLater { () throws(StoreError) in
-            for table in layout.tables { try store.makeReplicated(table.shape) }
+            for table in layout.tables { try SchemaEditor(store.replica).makeReplicated(table.shape) }
         }
-        try store.reloadCatalog()
-        var versions = try ImportedVersions(store, complete: books.complete)
+        try store.replica.reloadCatalog()
+        var versions = try ImportedVersions(store.replica, complete: books.complete)
         for source in layout.tables {
             guard let table = store.catalog.table(named: source.shape.name) else { preconditionFailure("it was made replicated") }
             pace.begin("taking over table \(table.name)")
@@ -78,8 +78,8 @@ struct CorrosionConversion {
         for (site, complete) in versions.complete.enumerated() {
             for range in complete.ranges { try Bookkeeping.writeRange(connection, site: site, range) }
         }
-        let head = versions.complete[store.ownSite].max ?? 0
-        try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(store.ownSite, head))
+        let head = versions.complete[store.replica.ownSite].max ?? 0
+        try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(store.replica.ownSite, head))
         try Bookkeeping.writeMembers(connection, books.members, over: nil)
         if let cluster = books.clusterID { try Bookkeeping.writeMeta(connection, ClusterChoice.key, Int64(cluster)) }
         let hasBuffered = try layout.has("__corro_buffered_changes") && books.partialVersions > 0

@@ -9,7 +9,7 @@ struct ImportedVersions {
     /// Rows of a new version for clocks that cannot stay in theirs.
     private static let reissuedRows = 4_096
 
-    private let store: Store
+    private let replica: ReplicaState
     private let note: PreparedStatement
     /// For versions whose time is not known.
     private let now: HybridTimestamp
@@ -20,11 +20,11 @@ struct ImportedVersions {
     private var nextVersion: UInt64 = 0
     private var record: [UInt8] = []
 
-    init(_ store: Store, complete: [IntervalSet]) throws(StoreError) {
-        (self.store, self.complete) = (store, complete)
-        now = HybridTimestamp(unixNanoseconds: store.options.wallClock())
-        try store.connection.execute("CREATE TABLE __corro_imported (id, first, last, timestamp, table_id, is_deleted, listed)")
-        note = try store.connection.prepareUncached("INSERT INTO __corro_imported VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")
+    init(_ replica: ReplicaState, complete: [IntervalSet]) throws(StoreError) {
+        (self.replica, self.complete) = (replica, complete)
+        now = HybridTimestamp(unixNanoseconds: replica.options.wallClock())
+        try replica.connection.execute("CREATE TABLE __corro_imported (id, first, last, timestamp, table_id, is_deleted, listed)")
+        note = try replica.connection.prepareUncached("INSERT INTO __corro_imported VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")
     }
 
     // MARK: Rows
@@ -38,10 +38,10 @@ struct ImportedVersions {
         if clock.exists {
             let hash = table.keying == .rowid ? UInt32(truncatingIfNeeded: row.key.withUnsafeBytes { keyHash($0) }) : nil
             ClockRecord.encode(table.recorded(clock), hash: hash, into: &record)
-            try store.clocks.write(table, rowid: row.rowid, row.key, all, record: record, isNew: true)
-            if clock.causalLength > 1 { try store.clocks.deleteTombstone(table, row.key, all) }
+            try replica.clocks.write(table, rowid: row.rowid, row.key, all, record: record, isNew: true)
+            if clock.causalLength > 1 { try replica.clocks.deleteTombstone(table, row.key, all) }
         } else if let sentinel = clock.sentinel {
-            try store.clocks.writeTombstone(table, row.key, all, causalLength: clock.causalLength, sentinel)
+            try replica.clocks.writeTombstone(table, row.key, all, causalLength: clock.causalLength, sentinel)
         }
         try note.bind(5, table.id)
         try note.bind(6, clock.exists ? 0 : 1)
@@ -99,10 +99,10 @@ struct ImportedVersions {
     ///
     /// - Parameter isUnclean: peers may have versions of this node that the database lacks.
     mutating func finish(isUnclean: Bool, _ pace: TakeOverPace) throws(StoreError) {
-        let (connection, head) = (store.connection, complete[store.ownSite].max ?? 0)
-        if head > 0 { complete[store.ownSite].insert(1...head) }
+        let (connection, head) = (replica.connection, complete[replica.ownSite].max ?? 0)
+        if head > 0 { complete[replica.ownSite].insert(1...head) }
         let facts = VersionPlan.Facts(
-            actor: store.actor, generation: 0, head: head, newest: nil, isRestored: isUnclean, wall: store.options.wallClock())
+            actor: replica.actor, generation: 0, head: head, newest: nil, isRestored: isUnclean, wall: replica.options.wallClock())
         nextVersion = VersionPlan(facts, found: nil).floor + 1
         pace.begin("listing the rows of each version")
         try connection.execute("CREATE TABLE __corro_ambiguous (id INTEGER PRIMARY KEY)")
@@ -120,7 +120,7 @@ struct ImportedVersions {
         var listing: Listing?
         while try notes.step() {
             pace.advance()
-            guard let table = store.catalog.table(withID: notes.integer(3)) else { preconditionFailure("notes are of known tables") }
+            guard let table = replica.catalog.table(withID: notes.integer(3)) else { preconditionFailure("notes are of known tables") }
             let (site, version) = (Int(notes.unsigned(0) >> Bookkeeping.versionBits), Bookkeeping.version(ofID: notes.integer(0)))
             let row: ListedRow =
                 notes.integer(4) != 0
@@ -141,7 +141,7 @@ struct ImportedVersions {
 
     /// Moves what a version has of a row to the new one.
     private mutating func move(_ row: ListedRow, of table: Table, site: Int, version: UInt64) throws(StoreError) {
-        let (clocks, own) = (store.clocks, store.ownSite)
+        let (clocks, own) = (replica.clocks, replica.ownSite)
         let (rowid, key): (Int64, [UInt8]) =
             switch row {
             case .rowid(let rowid): (rowid, [])
@@ -173,7 +173,7 @@ struct ImportedVersions {
         } else if let sentinel = clock.sentinel {
             try clocks.writeTombstone(table, key, 0..<key.count, causalLength: clock.causalLength, sentinel)
         }
-        if reissue == nil { reissue = Listing(store.connection, site: own, version: nextVersion) }
+        if reissue == nil { reissue = Listing(replica.connection, site: own, version: nextVersion) }
         try reissue?.add(row, of: table, sequence: first, timestamp: 0)
         reissue?.sequences = next
         if reissue?.rows == Self.reissuedRows { try finishReissue() }
@@ -182,7 +182,7 @@ struct ImportedVersions {
     private mutating func finishReissue() throws(StoreError) {
         guard var listing = reissue else { return }
         try listing.finish(lastSequence: listing.sequences - 1, now: now)
-        complete[store.ownSite].insert(nextVersion)
+        complete[replica.ownSite].insert(nextVersion)
         (reissue, nextVersion) = (nil, nextVersion + 1)
     }
 

@@ -24,81 +24,70 @@ struct CatchUpRecord {
     var written: Stored?
     /// The node has reported a full history since the store was opened, and since it last merged a late version.
     var isCaughtUp = false
-}
 
-extension Store {
-    /// Takes the node's report on its progress. An engine that sets `StoreOptions.awaitsCatchUp` calls this at the start and every few
-    /// seconds, in order with the node's store operations.
-    ///
-    /// - Parameters:
-    ///   - hasFullHistory: `Node.hasFullHistory`.
-    ///   - isAudited: the rows are known not to have suffered from an absence.
-    package func noteProgress(hasFullHistory: Bool, isAudited: Bool) throws(StoreError) {
-        guard let reach = options.shortestReach else { return }
-        try checkUsable()
-        let now = options.wallClock()
-        var record = if let current = catchUp.current { current } else { try readCatchUpRecord(now: now, reach: reach) }
+    /// Records the node's progress report; see `Store.noteProgress`.
+    mutating func noteProgress(hasFullHistory: Bool, isAudited: Bool, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
+        guard let reach = replica.options.shortestReach else { return }
+        let now = replica.options.wallClock()
+        var record = if let current { current } else { try read(replica, now: now, reach: reach) }
         // A clock that was set back must not extend the hold on tombstones.
         (record.catchUpAt, record.runningAt) = (min(record.catchUpAt, now), now)
         if isAudited { record.absence = 0 }
-        catchUp.current = record
-        if hasFullHistory { catchUp.isCaughtUp = true }
-        if let written = catchUp.written, written.catchUpAt == record.catchUpAt, written.absence == record.absence,
-            (0..<min(CatchUpRecord.heartbeat, reach / 16)).contains(now &- written.runningAt)
+        current = record
+        if hasFullHistory { isCaughtUp = true }
+        if let written, written.catchUpAt == record.catchUpAt, written.absence == record.absence,
+            (0..<min(Self.heartbeat, reach / 16)).contains(now &- written.runningAt)
         {
             return
         }
-        try save(record)
+        try save(record, replica, owner)
     }
-
-    /// How long the node was not running, if that was more than half of a retention and no audit has cleared it.
-    package var longAbsence: Duration? { catchUp.current.flatMap { $0.absence > 0 ? .nanoseconds($0.absence) : nil } }
 
     /// Whether tombstones with this retention have to stay because older versions may still arrive.
     ///
     /// The hold expires one retention after the last progress, so that a gap which no member can fill does not keep them for ever.
-    func isCatchingUp(retention: Duration) -> Bool {
-        guard let record = catchUp.current else { return true }
-        return !catchUp.isCaughtUp && Duration.nanoseconds(options.wallClock() &- record.catchUpAt) < retention
+    func isCatchingUp(retention: Duration, _ options: StoreOptions) -> Bool {
+        guard let record = current else { return true }
+        return !isCaughtUp && Duration.nanoseconds(options.wallClock() &- record.catchUpAt) < retention
     }
 
     /// Chunks were committed. One that is older than half of a retention shows that the node is catching up.
-    func noteLateVersions(among chunks: [Chunk]) {
-        guard let reach = options.shortestReach else { return }
-        let horizon = options.wallClock() - reach
-        if chunks.contains(where: { $0.timestamp.unixNanoseconds < horizon && ledger.contains($0.id) }) { beginCatchingUp() }
+    mutating func noteLateVersions(among chunks: [Chunk], _ replica: ReplicaState) {
+        guard let reach = replica.options.shortestReach else { return }
+        let horizon = replica.options.wallClock() - reach
+        if chunks.contains(where: { $0.timestamp.unixNanoseconds < horizon && replica.ledger.contains($0.id) }) { begin(replica.options) }
     }
 
-    func beginCatchingUp() {
-        catchUp.isCaughtUp = false
-        catchUp.current?.catchUpAt = options.wallClock()
+    mutating func begin(_ options: StoreOptions) {
+        isCaughtUp = false
+        current?.catchUpAt = options.wallClock()
     }
 
     /// Records when the node stopped.
-    func closeCatchUpRecord() throws(StoreError) {
-        guard var record = catchUp.current else { return }
-        record.runningAt = options.wallClock()
-        try save(record)
+    mutating func close(_ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
+        guard var record = current else { return }
+        record.runningAt = replica.options.wallClock()
+        try save(record, replica, owner)
     }
 
-    private func readCatchUpRecord(now: Int64, reach: Int64) throws(StoreError) -> CatchUpRecord.Stored {
-        guard let catchUpAt = try Bookkeeping.readMeta(connection, CatchUpRecord.catchUpKey),
-            let runningAt = try Bookkeeping.readMeta(connection, CatchUpRecord.runningKey)
-        else { return CatchUpRecord.Stored(catchUpAt: now, runningAt: now) }
-        let absence = try Bookkeeping.readMeta(connection, CatchUpRecord.absenceKey) ?? 0
-        guard now &- runningAt > reach else { return CatchUpRecord.Stored(catchUpAt: catchUpAt, runningAt: now, absence: absence) }
-        return CatchUpRecord.Stored(catchUpAt: now, runningAt: now, absence: max(absence, now &- runningAt))
+    private func read(_ replica: ReplicaState, now: Int64, reach: Int64) throws(StoreError) -> Stored {
+        guard let catchUpAt = try Bookkeeping.readMeta(replica.connection, Self.catchUpKey),
+            let runningAt = try Bookkeeping.readMeta(replica.connection, Self.runningKey)
+        else { return Stored(catchUpAt: now, runningAt: now) }
+        let absence = try Bookkeeping.readMeta(replica.connection, Self.absenceKey) ?? 0
+        guard now &- runningAt > reach else { return Stored(catchUpAt: catchUpAt, runningAt: now, absence: absence) }
+        return Stored(catchUpAt: now, runningAt: now, absence: max(absence, now &- runningAt))
     }
 
-    private func save(_ record: CatchUpRecord.Stored) throws(StoreError) {
-        try write { () throws(StoreError) in
-            context.setCapturing(false)
-            try Bookkeeping.writeMeta(connection, CatchUpRecord.catchUpKey, record.catchUpAt)
-            try Bookkeeping.writeMeta(connection, CatchUpRecord.runningKey, record.runningAt)
-            try Bookkeeping.writeMeta(connection, CatchUpRecord.absenceKey, record.absence)
-            context.setCapturing(true)
+    private mutating func save(_ record: Stored, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
+        try owner.write(changesMemory: false) { () throws(StoreError) in
+            replica.context.setCapturing(false)
+            try Bookkeeping.writeMeta(replica.connection, Self.catchUpKey, record.catchUpAt)
+            try Bookkeeping.writeMeta(replica.connection, Self.runningKey, record.runningAt)
+            try Bookkeeping.writeMeta(replica.connection, Self.absenceKey, record.absence)
+            replica.context.setCapturing(true)
         }
-        catchUp.written = record
+        written = record
     }
 }
 

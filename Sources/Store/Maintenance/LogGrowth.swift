@@ -6,7 +6,7 @@ package struct LogGrowth: Sendable {
     private var last = 0
 
     /// - Parameter enough: pages that make a log long.
-    package init(enough: Int = Store.checkpointPages) {
+    package init(enough: Int = Checkpointer.thresholdPages) {
         self.enough = enough
         next = enough
     }

@@ -69,15 +69,3 @@ struct LackedNames {
         return hasResigned
     }
 }
-
-extension Store {
-    /// The names of what a chunk may lack and what is waited for.
-    func wanted(_ changeset: Changeset, of id: ChunkID) -> [DroppedName] {
-        if changeset.omitted.isEmpty { return [] }
-        let now = options.wallClock()
-        let names = changeset.omittedNames.filter { catalog.has($0) && lacked.isWanted($0, for: id, now: now) }
-        // What is kept for want of these cells need not wait any longer.
-        if lacked.takeResignation() { upkeepState.retried = .start }
-        return names
-    }
-}

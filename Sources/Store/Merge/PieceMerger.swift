@@ -13,27 +13,27 @@ extension ApplyBatch {
     /// its pieces have to be put together first.
     /// - Parameter last: any piece, for what all of them say.
     mutating func finish(_ pieces: VersionPieces, like last: Chunk, hadPartial: Bool) throws(MergeFailure) -> Bool {
-        guard try pieces.areSeparate(for: store.catalog) else { return false }
+        guard try pieces.areSeparate(for: replica.catalog) else { return false }
         let (site, version) = (pieces.site, last.id.version)
         var hasRow = false
         try withSavepoint { (batch: inout ApplyBatch) throws(MergeFailure) in
-            let store = batch.store
+            let replica = batch.replica
             var merger = batch.merger(for: last.timestamp, site: site, version: version)
-            var keys = KeyPageWriter(store.connection, site: site, version: version)
-            try pieces.read { (chunk) throws(MergeFailure) in try Self.merge(chunk, &merger, &keys, store.catalog) }
+            var keys = KeyPageWriter(replica.connection, site: site, version: version)
+            try pieces.read { (chunk) throws(MergeFailure) in try Self.merge(chunk, &merger, &keys, replica.catalog) }
             hasRow = !keys.isEmpty
             try batch.inStore { () throws(StoreError) in
-                if hadPartial { try Bookkeeping.deleteChunks(store.connection, site: site, version...version) }
+                if hadPartial { try Bookkeeping.deleteChunks(replica.connection, site: site, version...version) }
                 guard hasRow else { return }
                 try Bookkeeping.insertVersion(
-                    store.connection, site: site, version: version, timestamp: last.timestamp, lastSequence: last.id.lastSequence,
+                    replica.connection, site: site, version: version, timestamp: last.timestamp, lastSequence: last.id.lastSequence,
                     keys: keys.finish())
             }
         }
-        if hadPartial { try inStore { () throws(StoreError) in try store.stopWaiting(site, version...version) } }
-        store.separatePieces.forget(version, site: site)
+        if hadPartial { try inStore { () throws(StoreError) in try backlog.stopWaiting(site, version...version) } }
+        replica.separatePieces.forget(version, site: site)
         complete(last.id.actor, site, version...version, hasRow: hasRow)
-        store.clock.observe(last.timestamp, wall: store.options.wallClock())
+        replica.clock.observe(last.timestamp, wall: replica.options.wallClock())
         return true
     }
 

@@ -7,7 +7,7 @@ extension ApplyBatch {
         let id = chunk.id
         let known = try inStore { () throws(StoreError) in
             try Bookkeeping.readBuffered(
-                store.connection, site: site, actor: id.actor, id.version...id.version, range: id.sequences, withBodies: true)
+                replica.connection, site: site, actor: id.actor, id.version...id.version, range: id.sequences, withBodies: true)
         }
         var kept = BufferedChunk(chunk: chunk, bytes: chunk.body.count, claimed: claimed)
         guard let other = known.first, var all = other.claimed else { return kept }

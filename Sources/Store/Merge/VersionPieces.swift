@@ -51,15 +51,15 @@ struct VersionPieces {
     }
 
     let site: Int
-    private let store: Store
+    private let backlog: MergeBacklog
     private let pieces: [Piece]
 
     /// - Parameters:
     ///   - chunks: pieces that are not buffered.
     ///   - buffered: the ids of those that are.
-    init(_ chunks: ArraySlice<Chunk>, buffered: [ChunkID], site: Int, _ store: Store) {
+    init(_ chunks: ArraySlice<Chunk>, buffered: [ChunkID], site: Int, _ backlog: MergeBacklog) {
         self.site = site
-        self.store = store
+        self.backlog = backlog
         pieces = (chunks.map { .inMemory($0) } + buffered.map { .buffered($0) }).sorted {
             $0.id.sequences.lowerBound < $1.id.sequences.lowerBound
         }
@@ -69,14 +69,14 @@ struct VersionPieces {
     /// - Parameter catalog: leaves out the pieces that are known to fit this schema and have their rows in order.
     func read(unknownTo catalog: Catalog? = nil, _ body: (Chunk) throws(MergeFailure) -> Void) throws(MergeFailure) {
         for piece in pieces {
-            if let catalog, store.separatePieces.contains(piece.id, site: site, catalog) { continue }
+            if let catalog, backlog.replica.separatePieces.contains(piece.id, site: site, catalog) { continue }
             switch piece {
             case .inMemory(let chunk): try body(chunk)
             case .buffered(let id):
                 let chunk: Chunk?
                 do throws(StoreError) {
-                    chunk = try Bookkeeping.readChunk(store.connection, site: site, id)
-                    try store.courtesy.pass(chunk?.body.count ?? 0)
+                    chunk = try Bookkeeping.readChunk(backlog.replica.connection, site: site, id)
+                    try backlog.courtesy.pass(chunk?.body.count ?? 0)
                 } catch {
                     throw .store(error)
                 }

@@ -95,4 +95,10 @@ struct PauseState {
             entry.incomplete(in: range).ranges.joined().allSatisfy { entry.partials[$0]?.missing.isEmpty == true }
         }
     }
+
+    // MARK: Summary
+
+    /// A table is paused, or its deferred versions are not merged yet.
+    var isPausing: Bool { !thrown.isEmpty || isResuming }
+    var isResuming: Bool { !resumed.isEmpty }
 }

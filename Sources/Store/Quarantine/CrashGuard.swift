@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaProtocol
 
 /// How a store merges after earlier merges have crashed the process.
@@ -65,4 +66,14 @@ struct CrashGuard {
         default: break
         }
     }
+
+    /// The refusal of a quarantined version. Its cause makes the node count a gap and stop asking for the version.
+    static func refusal(of id: ChunkID) -> RefusedChunk {
+        RefusedChunk(id: id, reason: "the version is in quarantine", cause: .quarantined)
+    }
+}
+
+extension SQLiteLibrary {
+    /// Differs between any two releases of SQLite.
+    package static var sourceID: String { String(cString: sqlite3_sourceid()) }
 }

@@ -215,3 +215,14 @@ final class ReservationFile {
         return hasher.finish()
     }
 }
+
+extension ReservationFile {
+    /// Nil for a database that has no file of its own to write.
+    static func open(beside location: StoreLocation) throws(StoreError) -> ReservationFile? {
+        switch location {
+        case .file(let path): try ReservationFile(database: path, vfs: nil)
+        case .virtual(let vfs, let path): try ReservationFile(database: path, vfs: vfs)
+        case .memory, .immutable: nil
+        }
+    }
+}

@@ -77,16 +77,3 @@ struct VersionNumbers {
         try? reservation?.write(VersionReservation(actor: actor, generation: generation, versions: max(floor, heard)))
     }
 }
-
-extension Store {
-    func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
-
-    /// Lets transactions ask which version they become.
-    func showNextVersion() {
-        connection.nextVersion = { [unowned self] () throws(StoreError) in
-            try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
-        }
-        // The schema may have asked for the others.
-        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
-    }
-}

@@ -141,4 +141,7 @@ final class Table {
     static func clockTable(of name: String) -> String { name + "__patina_clock" }
     static func tombstoneTable(of name: String) -> String { name + "__patina_tombstone" }
     static let guardInfix = "__patina_guard"
+
+    /// How the names of tables begin that `upkeep` clears away.
+    static let discardedPrefix = reservedInfix + "_discarded_"
 }

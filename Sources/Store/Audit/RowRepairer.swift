@@ -1,0 +1,182 @@
+import PatinaProtocol
+
+/// Replaces a row and its clock with the state that an audit has found on most other nodes.
+struct RowRepairer {
+    let replica: ReplicaState
+
+    private var connection: Connection { replica.connection }
+    private var catalog: Catalog { replica.catalog }
+    private var clocks: ClockTables { replica.clocks }
+
+    /// Brings a row to what an audit has found at most other nodes, with its clock, unless it was written meanwhile.
+    ///
+    /// - Returns: `repaired`, `outdated`, or `unproven` where this node has lost what would tell whether the others are right.
+    func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError) -> AuditResult {
+        guard let table = catalog.table(named: tableName) else { return .repaired("there is no table \(tableName)") }
+        if table.isPaused || replica.pauses.resumed.contains(folded(table.name)) { return .outdated }
+        guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the table cannot have the key") }
+        let audited = AuditedTable(table)
+        var isOutdated = false
+        var doubt: AuditDoubt?
+        do throws(StoreError) {
+            try owner.write(changesMemory: true) { () throws(StoreError) in
+                guard replica.crashGuard.admit(GuardedWork(table: table.name, key: wanted.key)) else {
+                    throw .statementRefused(message: "the row is quarantined", sql: "")
+                }
+                guard let own = try RowAuditor(clocks: clocks).row(wanted.key, of: audited, withOrigins: false), own.stamp == present else {
+                    isOutdated = true
+                    return
+                }
+                guard wanted.stamp != present else { return }
+                doubt = try AuditEvidence(table, clocks).doubt(
+                    about: own, madeOf: wanted.isThere ? wanted.marks : [], causalLength: wanted.causalLength, times: wanted.origins,
+                    reach: tombstoneReach(of: table))
+                if doubt != nil { return }
+                replica.context.stopCapturing()
+                defer { replica.context.setCapturing(true) }
+                replica.tally?.noteRepair(table.place)
+                try remove(wanted, key, from: table)
+                var repair = RowRepair(replica: replica, table: table, key: key, wanted: wanted)
+                // Half of a row is worse than the wrong one.
+                if let refusal = try wanted.isThere ? repair.insert(audited) : repair.bury() {
+                    throw .statementRefused(message: refusal, sql: "")
+                }
+            }
+        } catch {
+            guard case .statementRefused(let message, _) = error else { throw error }
+            return .repaired(message)
+        }
+        if let doubt { return .unproven(doubt) }
+        return isOutdated ? .outdated : .repaired(nil)
+    }
+
+    /// How late a change may come, in nanoseconds; without bound when nobody says so any more.
+    private func tombstoneReach(of table: Table) -> Int64 {
+        table.retention.map { TombstoneWindow(retention: $0.duration, at: TombstoneWindow.Times(wall: 0)).reach } ?? .max / 4
+    }
+
+    /// Forgets a row and its clock, as if it had never been.
+    private func remove(_ wanted: AuditedRow, _ key: [Value], from table: Table) throws(StoreError) {
+        let packedKey = wanted.key
+        let all = 0..<packedKey.count
+        let find = try table.statements(.findRow)
+        for (offset, value) in key.enumerated() { try find.bind(Int32(offset + 1), value) }
+        let isThere = try find.step()
+        var rowid = isThere ? find.integer(0) : 0
+        find.reset()
+        if isThere {
+            let delete = try table.statements(.deleteRow)
+            _ = try table.bindRow(delete, rowid, key)
+            try delete.run()
+        } else if case .integer(let number)? = key.first, table.keying == .rowidAlias {
+            rowid = number
+        }
+        if isThere || table.keying != .rowid {
+            try clocks.delete(table, rowid: rowid, packedKey, all)
+        } else {
+            try removeOrphans(of: wanted, table)
+        }
+        if table.mayHaveTombstones { try clocks.deleteTombstone(table, packedKey, all) }
+        if table.mayHaveHeld { try HeldCells(clocks: clocks).drop(table: table.id, key: packedKey) }
+    }
+
+    /// The clock of a row that somebody deleted is found by a number that only the row had. Its versions still list it.
+    private func removeOrphans(of wanted: AuditedRow, _ table: Table) throws(StoreError) {
+        let hash = UInt32(truncatingIfNeeded: wanted.key.withUnsafeBytes { keyHash($0) })
+        var listed: Set<Int64> = []
+        for mark in wanted.marks {
+            guard let site = replica.sites.ordinal(of: mark.actor),
+                let stored = try Bookkeeping.readVersion(connection, site: site, mark.version, actor: mark.actor)
+            else { continue }
+            let id = Bookkeeping.versionID(site, mark.version)
+            try KeyPages.forEachRow(connection, id: id, keys: stored.keys, in: catalog) { listedTable, row in
+                if listedTable == table.id, case .rowid(let rowid) = row { listed.insert(rowid) }
+            }
+        }
+        for rowid in listed.sorted() where try clocks.readUnchecked(table, rowid: rowid, [], 0..<0)?.hash == hash {
+            try clocks.delete(table, rowid: rowid, [], 0..<0)
+        }
+    }
+}
+
+/// Writes a row anew, version by version, as it would have been merged.
+private struct RowRepair {
+    let replica: ReplicaState
+    let table: Table
+    let key: [Value]
+    let wanted: AuditedRow
+
+    /// Returns why a version cannot have the row; nil when it is there.
+    mutating func insert(_ audited: AuditedTable) throws(StoreError) -> String? {
+        var versions: [(actor: ActorID, version: UInt64)] = []
+        for mark in wanted.marks where !versions.contains(where: { $0 == (mark.actor, mark.version) }) {
+            versions.append((mark.actor, mark.version))
+        }
+        for (actor, version) in versions {
+            func isOurs(_ mark: AuditedRow.Mark) -> Bool { mark.actor == actor && mark.version == version }
+            var cells: [CellChange] = []
+            for cell in wanted.cells where isOurs(cell.mark) {
+                guard let column = audited.columns.first(where: { $0.name == cell.column }) else {
+                    return "there is no column \(cell.column)"
+                }
+                cells.append(
+                    CellChange(column: column.number, columnVersion: cell.columnVersion, sequence: cell.mark.sequence, value: cell.value))
+            }
+            cells.sort { $0.column < $1.column }
+            let sentinel = wanted.sentinel.flatMap { mark in
+                isOurs(mark) ? RowChange.Sentinel(columnVersion: wanted.causalLength, sequence: mark.sequence) : nil
+            }
+            let change = RowChange(table: 0, key: wanted.key, causalLength: wanted.causalLength, sentinel: sentinel, cells: cells)
+            if let refusal = try merge(change, actor, version) { return refusal }
+        }
+        return nil
+    }
+
+    private func merge(_ change: RowChange, _ actor: ActorID, _ version: UInt64) throws(StoreError) -> String? {
+        let site = try replica.sites.makeOrdinal(of: actor, replica.connection)
+        var merger = RowMerger(catalog: replica.catalog, clocks: replica.clocks, site: site, version: version)
+        do throws(MergeFailure) {
+            try merger.merge(change, into: table, key: key)
+        } catch {
+            switch error {
+            case .store(let error): throw error
+            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _): return reason
+            }
+        }
+        guard merger.heldRows == 0 else { return "the table does not take the row" }
+        return try list(merger.keys, change, actor, site, version)
+    }
+
+    /// A deleted row keeps its tombstone, so that what comes late does not bring it back.
+    mutating func bury() throws(StoreError) -> String? {
+        guard wanted.causalLength > 0, let mark = wanted.sentinel else { return nil }
+        let site = try replica.sites.makeOrdinal(of: mark.actor, replica.connection)
+        try replica.clocks.writeTombstone(
+            table, wanted.key, 0..<wanted.key.count, causalLength: wanted.causalLength,
+            SentinelClock(site: site, version: mark.version, sequence: mark.sequence))
+        var keys = KeyListBuilder()
+        wanted.key.withUnsafeBytes { keys.addDeleted(table, key: $0) }
+        let sentinel = RowChange.Sentinel(columnVersion: wanted.causalLength, sequence: mark.sequence)
+        let change = RowChange(table: 0, key: wanted.key, causalLength: wanted.causalLength, sentinel: sentinel, cells: [])
+        return try list(keys, change, mark.actor, site, mark.version)
+    }
+
+    /// Its version lists the row, so that it can be served from here.
+    private func list(
+        _ keys: KeyListBuilder, _ change: RowChange, _ actor: ActorID, _ site: Int, _ version: UInt64
+    ) throws(StoreError) -> String? {
+        guard !keys.isEmpty else { return nil }
+        if let stored = try Bookkeeping.readVersion(replica.connection, site: site, version, actor: actor) {
+            try KeyPages.add(keys.finish(), to: stored, change, replica.connection)
+            return nil
+        }
+        // Nothing was left of the version here.
+        guard let origin = wanted.origins.first(where: { $0.actor == actor && $0.version == version }) else {
+            return "version \(version) of \(actor) is empty here"
+        }
+        try Bookkeeping.insertVersion(
+            replica.connection, site: site, version: version, timestamp: origin.timestamp, lastSequence: origin.lastSequence,
+            keys: keys.finish())
+        return nil
+    }
+}

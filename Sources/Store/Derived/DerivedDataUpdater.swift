@@ -1,0 +1,268 @@
+import CSQLite
+import PatinaProtocol
+
+/// What the store has found out about its derived data since it was opened.
+struct DerivedState {
+    /// Rebuilds of all indexes per `repairPeriod`. Each reads the whole database, and a rebuild that did not help will not help again.
+    static let repairLimit = 3
+    static let repairPeriod: Int64 = 60_000_000_000
+    /// Log messages that wait to be taken.
+    static let eventLimit = 100
+
+    var suspended: [StoredIndex] = []
+    /// Tables whose stored generated columns could not all be recomputed.
+    var staleTables: [String] = []
+    /// A `MisreadDefault` could not be corrected, so the next start has to try again.
+    var hasMisreadDefaults = false
+    var events: [String] = []
+    var isRebuilding = false
+    /// The start of the current period in nanoseconds of the wall clock, and the repairs in it.
+    var repairs: (since: Int64, count: Int) = (0, 0)
+
+    mutating func record(_ event: String) {
+        if events.count < Self.eventLimit, !events.contains(event) { events.append(event) }
+    }
+}
+
+/// Keeps derived data (`DerivedData`) consistent with the code that runs. `docs/internals/derived-data.md` describes the behaviour.
+final class DerivedDataUpdater {
+    private let replica: ReplicaState
+    private let generation: UInt64
+    private var state = DerivedState()
+
+    private var connection: Connection { replica.connection }
+    private var catalog: Catalog { replica.catalog }
+
+    init(_ replica: ReplicaState, generation: UInt64) {
+        self.replica = replica
+        self.generation = generation
+    }
+
+    /// What could not be rebuilt.
+    var problems: [String] {
+        let fix = "The agent's log names the cause: fix it, then run `patina reload`"
+        return state.suspended.map {
+            "the index \($0.name) of table \($0.table) cannot be rebuilt and is suspended, so queries may be slower. \(fix)"
+        } + state.staleTables.map { "the stored generated columns of table \($0) cannot be recomputed for all rows. \(fix)" }
+    }
+
+    var isRebuilding: Bool { state.isRebuilding }
+    var hasEvents: Bool { !state.events.isEmpty }
+
+    func takeEvents() -> [String] {
+        defer { state.events = [] }
+        return state.events
+    }
+
+    /// Rebuilds the derived data unless the stamp says that this code computed it. A simulation runs with one SQLite and has no stamp.
+    func open(_ owner: some TransactionOwner) throws(StoreError) {
+        guard !replica.options.simulated else { return }
+        if try !DerivedStamp.isCurrent(connection, replica.actor, generation: generation) {
+            let data = try DerivedData(connection)
+            try rebuild(data.indexes, suspendsWithoutRoom: true, owner)
+            state.hasMisreadDefaults = try !correctMisreadDefaults(owner)
+            state.staleTables = data.tables
+            if data.tables.isEmpty { try stamp(owner) }
+            if !data.isEmpty {
+                state.record(
+                    "another SQLite or Patina version may have written this database: rebuilt its derived data with SQLite "
+                        + "\(SQLiteLibrary.version) (indexes: \(data.indexes.count), tables with stored columns: \(data.tables.count))")
+            }
+        }
+        try retryDerivedData(owner)
+    }
+
+    /// Retries suspended indexes, and takes those that still fail out of the schema so that the rest of it can be applied.
+    func omittingSuspendedIndexes(from script: SchemaScript, _ owner: some TransactionOwner) throws(StoreError) -> SchemaScript {
+        guard !state.suspended.isEmpty || !state.staleTables.isEmpty else { return script }
+        try retryDerivedData(owner)
+        var script = script
+        for index in state.suspended {
+            guard let place = script.tables.firstIndex(where: { folded($0.shape.name) == folded(index.table) }) else { continue }
+            let shape = script.tables[place].shape
+            let old = IndexShape(name: index.name, isUnique: false, origin: .created, collations: [], sql: index.definition)
+            if let same = shape.indexes.firstIndex(where: { $0.meaning(in: shape) == old.meaning(in: shape) }) {
+                script.tables[place].shape.indexes.remove(at: same)
+            } else if index.name.hasPrefix(StoredIndex.constraintPrefix), shape.indexes.contains(where: { $0.origin == .unique }) {
+                // The declaration would bring the constraint back, so the table stays as it is.
+                script.tables.remove(at: place)
+                state.record("the declaration of table \(index.table) is not applied while its index \(index.name) is suspended")
+            } else {
+                try changeDerivedData(owner) { () throws(StoreError) in try SuspendedIndexes(connection: connection).forget(index) }
+            }
+        }
+        state.suspended = try SuspendedIndexes(connection: connection).all()
+        return script
+    }
+
+    // MARK: Corrupt indexes
+
+    /// Rebuilds all indexes, because SQLite does not say which one is corrupt. To be called outside of a transaction.
+    func repairIndexes(_ owner: some TransactionOwner) throws(StoreError) {
+        let now = replica.options.wallClock()
+        if !(0..<DerivedState.repairPeriod).contains(now &- state.repairs.since) { state.repairs = (now, 0) }
+        guard state.repairs.count < DerivedState.repairLimit else {
+            return state.record("an index is still corrupt after \(DerivedState.repairLimit) rebuilds in a minute: run `patina db check`")
+        }
+        state.repairs.count += 1
+        do throws(StoreError) {
+            try rebuild(try StoredIndex.all(connection), suspendsWithoutRoom: false, owner)
+            state.record("an index did not match its table: rebuilt all indexes")
+            try retryDerivedData(owner)
+        } catch {
+            state.record("an index does not match its table, and the indexes cannot be rebuilt: \(error)")
+            throw error
+        }
+    }
+
+    // MARK: Steps
+
+    /// Rebuilds each index in a transaction of its own, and suspends those that cannot be rebuilt.
+    private func rebuild(_ indexes: [StoredIndex], suspendsWithoutRoom: Bool, _ owner: some TransactionOwner) throws(StoreError) {
+        var rest = indexes[...]
+        while let index = rest.popFirst() {
+            do throws(StoreError) {
+                try changeDerivedData(owner) { () throws(StoreError) in
+                    try connection.prepareIfPossible("REINDEX main.\(quoted(index.name))")?.run()
+                }
+            } catch {
+                guard error.isRefusedValue || (suspendsWithoutRoom && error.isLackOfRoom) else { throw error }
+                guard index.isDerived || index.name.hasPrefix(StoredIndex.constraintPrefix) else {
+                    throw .corrupt(
+                        message: "\(connection.name): the rows of table \(index.table) do not fit its index \(index.name): \(error)")
+                }
+                guard index.origin == .unique else {
+                    try changeDerivedData(owner) { () throws(StoreError) in try SuspendedIndexes(connection: connection).suspend(index) }
+                    continue
+                }
+                var converted: [StoredIndex] = []
+                try changeDerivedData(owner) { () throws(StoreError) in converted = try connection.convertUniqueConstraints(of: index.table) }
+                rest = ArraySlice(converted + rest.filter { $0.table != index.table || $0.origin == .created })
+            }
+        }
+    }
+
+    /// Recomputes stale stored columns and creates suspended indexes, as far as the rows allow it now.
+    private func retryDerivedData(_ owner: some TransactionOwner) throws(StoreError) {
+        if !state.staleTables.isEmpty {
+            for table in state.staleTables {
+                guard let cause = try recomputeStoredColumns(of: table, owner) else {
+                    state.staleTables.removeAll { $0 == table }
+                    continue
+                }
+                state.record("the stored generated columns of table \(table) cannot all be recomputed: \(cause)")
+            }
+            if state.staleTables.isEmpty { try stamp(owner) }
+        }
+        let suspended = SuspendedIndexes(connection: connection)
+        var remaining: [StoredIndex] = []
+        for index in try suspended.all() {
+            do throws(StoreError) {
+                try changeDerivedData(owner) { () throws(StoreError) in
+                    try connection.prepareIfPossible(index.definition)?.run()
+                    try suspended.forget(index)
+                }
+            } catch {
+                guard error.isRefusedValue || error.isLackOfRoom else { throw error }
+                remaining.append(index)
+                let cause = try index.firstFailure(connection) ?? error.description
+                state.record("the index \(index.name) of table \(index.table) is suspended: \(cause)")
+            }
+        }
+        state.suspended = remaining
+    }
+
+    /// Returns why some rows keep their old values; nil when all were recomputed. The table's indexes must be current.
+    private func recomputeStoredColumns(of table: String, _ owner: some TransactionOwner) throws(StoreError) -> String? {
+        guard let shape = try connection.shape(of: table), let column = shape.replicatedColumns.first ?? shape.keyColumns.first else {
+            return nil
+        }
+        // Triggers of other programs must not take this for a change of the rows.
+        _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
+        defer {
+            _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
+            try? replica.settleTriggers()
+        }
+        var cause: String?
+        do throws(StoreError) {
+            // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
+            let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
+            try changeDerivedData(owner) { () throws(StoreError) in cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
+            }
+        } catch {
+            guard error.isLackOfRoom || error.isCorruptIndex else { throw error }
+            return error.description
+        }
+        try rebuild(try DerivedData(connection).indexes.filter { $0.table == shape.name }, suspendsWithoutRoom: true, owner)
+        return cause
+    }
+
+    /// Writes the default into rows that never got a value and show a `MisreadDefault`. Returns false when that failed for a column.
+    private func correctMisreadDefaults(_ owner: some TransactionOwner) throws(StoreError) -> Bool {
+        var isComplete = true
+        for misread in try MisreadDefault.all(connection) where catalog.table(named: misread.shape.name) != nil {
+            let (table, column) = (misread.shape.name, misread.column)
+            do throws(StoreError) {
+                if let condition = misread.condition {
+                    guard try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(table)) NOT INDEXED WHERE \(condition))") != 0
+                    else { continue }
+                }
+                // They hold what the rows showed under an earlier definition, or with another SQLite.
+                try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsWithoutRoom: false, owner)
+                guard let condition = misread.condition else { continue }
+                var count = 0
+                try changeDerivedData(owner) { () throws(StoreError) in
+                    try replica.clocks.fold()
+                    count = try SchemaEditor(replica).applyDefaults(of: [column], misread.shape, where: condition)
+                }
+                if count > 0 { state.record("corrected the default of column \(column) of table \(table) (rows: \(count))") }
+            } catch {
+                guard error.isRefusedValue || error.isLackOfRoom || error.isCorruptIndex else { throw error }
+                state.record("the default of column \(column) of table \(table) is wrong in old rows, and cannot be corrected: \(error)")
+                isComplete = false
+            }
+        }
+        return isComplete
+    }
+
+    private func stamp(_ owner: some TransactionOwner) throws(StoreError) {
+        guard !state.hasMisreadDefaults else { return }
+        do throws(StoreError) {
+            try owner.write(changesMemory: false) { () throws(StoreError) in try DerivedStamp.write(connection, replica.actor, generation: generation) }
+        } catch {
+            // Without the stamp, the next start rebuilds again.
+            guard error.isLackOfRoom else { throw error }
+        }
+    }
+
+    /// A transaction that makes no version, in memory that does not grow with the table.
+    private func changeDerivedData(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
+        state.isRebuilding = true
+        defer { state.isRebuilding = false }
+        func run() throws(StoreError) {
+            try owner.write(changesMemory: true) { () throws(StoreError) in
+                replica.context.setCapturing(false)
+                try body()
+                if try connection.integer("PRAGMA schema_version") != catalog.schemaVersion { try replica.reloadCatalog() }
+                // Subscriptions may have results that came from stale data.
+                replica.context.recorder?.hasForeignChanges = true
+                replica.context.setCapturing(true)
+            }
+        }
+        try owner.withBoundedMemory(run)
+    }
+}
+
+extension StoreError {
+    /// SQLITE_CORRUPT_INDEX, a macro that Swift does not see.
+    static let corruptIndexCode = SQLITE_CORRUPT | 3 << 8
+
+    static func corruptIndex(in database: String, sql: String?) -> StoreError {
+        .sqlite(code: corruptIndexCode, message: "\(database): an index does not match its table", sql: sql)
+    }
+
+    /// True when an index lacks the entry of a row, or has one without a row. The tables are intact, so a rebuild fixes it.
+    var isCorruptIndex: Bool { if case .sqlite(Self.corruptIndexCode, _, _) = self { true } else { false } }
+
+    fileprivate var isLackOfRoom: Bool { isOutOfSpace || isOutOfMemory }
+}

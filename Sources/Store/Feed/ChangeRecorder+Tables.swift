@@ -1,0 +1,38 @@
+import CSQLite
+import PatinaProtocol
+
+extension ChangeRecorder {
+    /// Begins to note what the open transaction changes, in the tables that are followed at this moment.
+    func begin(_ catalog: Catalog, _ connection: Connection, hasNewSchema: Bool, keepsHistory: Bool) throws(StoreError) {
+        // After a look at what others wrote, the schema may be another one too.
+        guard begin() || hasNewSchema else { return }
+        let revision = feed.beginWriting()
+        var followed: [Followed] = []
+        self.keepsHistory = keepsHistory
+        // A history has every table, those to come included.
+        let names = Set(feed.tables).union(keepsHistory ? catalog.tables.map(\.name) : [])
+        for name in names.sorted() where name != PauseSwitches.table {
+            guard let shape = try connection.shape(of: name) else { continue }
+            followed.append(try following(shape, catalog))
+        }
+        follow(followed, revision: revision)
+    }
+
+    private func following(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> Followed {
+        let numbering = try HookNumbering(shape)
+        let columns = shape.columns.filter { $0.kind == .ordinary }
+        let known = catalog.table(named: shape.name)
+        let defaults = DefaultValues()
+        let values = try columns.map { column throws(StoreError) in
+            if let known, let number = known.columnNumbers[column.name] { return known.columns[number].shortRecordValue }
+            return try defaults.shortRecordValue(of: column, in: shape)
+        }
+        let key = shape.keyColumns.map { column in columns.firstIndex { $0.number == column.number } ?? 0 }
+        return Followed(
+            table: CommittedChanges.Table(name: shape.name, columns: columns.map(\.name), key: key),
+            columns: zip(columns, values).map { column, value in
+                CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: value != .null)
+            },
+            shortRecordValues: values)
+    }
+}

@@ -1,0 +1,162 @@
+import PatinaProtocol
+
+/// Turns the changes that a local transaction has captured into a version: it writes the row clocks and the key list, and builds the chunks
+/// for broadcast. It works inside the open transaction, right before the commit.
+final class LocalVersionWriter {
+    let replica: ReplicaState
+    private let connection: Connection
+    private let context: CaptureContext
+    /// Set only by the simulator.
+    @exclusivity(unchecked) var chaos = Chaos()
+    /// The held values that the current transaction has overwritten.
+    private var forgottenHeld = HeldTotals()
+
+    init(_ replica: ReplicaState) {
+        self.replica = replica
+        connection = replica.connection
+        context = replica.context
+    }
+
+    /// Turns what was captured into a version: clocks, key list and chunks. The caller commits.
+    func flush(_ results: [StatementResult]) throws(StoreError) -> TransactionOutcome {
+        let timestamp = replica.clock.tick(wall: replica.options.wallClock())
+        var outcome = TransactionOutcome(results: results, version: nil, timestamp: timestamp, chunks: [])
+        forgottenHeld = HeldTotals()
+        if !context.buffer.isEmpty {
+            let next = try replica.nextVersion()
+            replica.tally?.enter(site: replica.ownSite, timestamp)
+            context.setCapturing(false)
+            let chunkBytes = replica.options.limits.chunkBytes / (chaos.point(.chunksSmall) ? 16 : 1)
+            // So large a transaction would fill the overlay by itself: its clocks go to their tables.
+            if context.buffer.events.count > unfoldedLimit / 4 {
+                try flushInParts(next, chunkBytes: chunkBytes, &outcome)
+            } else {
+                try flushAtOnce(next, chunkBytes: chunkBytes, &outcome)
+            }
+            context.setCapturing(true)
+            if !replica.pauses.thrown.isEmpty { PauseMark.add(to: &outcome.chunks, of: replica.pauses.thrown) }
+        }
+        context.isFlushed = true
+        return outcome
+    }
+
+    private func flushAtOnce(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
+        let clocks = replica.clocks
+        var folder = TransactionFolder(
+            context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next, marksInsertions: replica.options.forgetsDeletions)
+        let folded = try folder.fold()
+        if chaos.point(.foldedEarly) { try clocks.fold() } else { try makeRoom(rows: folded.rows.count) }
+        let writer = TransactionWriter(
+            buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true)
+        guard let written = try writer.writeClocks(replica.tally) else { return }
+        try forgetHeld(overwrittenBy: folded)
+        let keys: [UInt8]
+        if folded.rows.count > KeyPages.rowLimit {
+            var pages = KeyPageWriter(connection, site: replica.ownSite, version: next)
+            try writer.listKeys(in: &pages)
+            keys = pages.finish()
+        } else {
+            keys = writer.listKeys()
+        }
+        try insertVersion(next, lastSequence: written.lastSequence, keys: keys, clocks: written.clocks, &outcome)
+        outcome.chunks = writer.makeChunks(actor: replica.actor, timestamp: outcome.timestamp, lastSequence: written.lastSequence)
+        // Last, because nothing can fail any more but the commit.
+        try take(written.clocks, of: Bookkeeping.versionID(replica.ownSite, next))
+    }
+
+    private func insertVersion(
+        _ next: UInt64, lastSequence: UInt64, keys: [UInt8], clocks: [UInt8]?, _ outcome: inout TransactionOutcome
+    ) throws(StoreError) {
+        try Bookkeeping.insertVersion(
+            connection, site: replica.ownSite, version: next, timestamp: outcome.timestamp, lastSequence: lastSequence, keys: keys, clocks: clocks)
+        if replica.unwritten.ownVersions >= UnwrittenRanges.ownVersionLimit { try replica.unwritten.writeOwn(replica.books) }
+        outcome.version = next
+    }
+
+    /// Bytes of the overlay from which on it is folded, whatever the number of clocks.
+    private static var unfoldedBytes: Int { 8 << 20 }
+
+    private func take(_ log: [UInt8]?, of id: Int64) throws(StoreError) {
+        guard let log else { return replica.overlay.took(id, logBytes: nil) }
+        do { try ClockLog.replay(log, of: id, into: replica.overlay) } catch {
+            throw .corrupt(message: "a log of clocks that was written just now cannot be read: \(error.reason)")
+        }
+    }
+
+    /// Brings memory up to date after the commit.
+    func committed(_ outcome: TransactionOutcome) {
+        if outcome.isRepeated { return }
+        context.buffer.clear()
+        guard let version = outcome.version else { return }
+        replica.catalog.held.subtract(forgottenHeld)
+        forgottenHeld = HeldTotals()
+        replica.ledger.apply(.completed(replica.actor, versions: version...version))
+        replica.unwritten.ownVersions += 1
+    }
+
+    /// Writes a large transaction part by part: each part's clocks and chunks are finished before the next part is read. Memory use thus
+    /// stays close to the size of the capture buffer.
+    private func flushInParts(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
+        let (buffer, clocks) = (context.buffer, replica.clocks)
+        try clocks.fold()
+        var keys = KeyPageWriter(connection, site: replica.ownSite, version: next)
+        var cutter = ChunkCutter(
+            actor: replica.actor, version: next, timestamp: outcome.timestamp, lastSequence: CellRun.counterLimit - 1, from: 0,
+            chunkBytes: chunkBytes)
+        var (sequence, last): (UInt64, UInt64?) = (0, nil)
+        for part in buffer.parts(of: KeyPages.pageRows) {
+            var folder = TransactionFolder(
+                buffer, part, from: sequence, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
+                marksInsertions: replica.options.forgetsDeletions)
+            let folded = try folder.fold()
+            sequence = folded.nextSequence
+            let writer = TransactionWriter(
+                buffer: buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: false)
+            guard let written = try writer.writeClocks(replica.tally) else { continue }
+            last = written.lastSequence
+            try forgetHeld(overwrittenBy: folded)
+            try writer.listKeys(in: &keys)
+            writer.addRows(to: &cutter)
+        }
+        guard let last else { return }
+        cutter.finish(at: last)
+        try insertVersion(next, lastSequence: last, keys: keys.finish(), clocks: nil, &outcome)
+        outcome.chunks = cutter.chunks(endingAt: last)
+        try take(nil, of: Bookkeeping.versionID(replica.ownSite, next))
+    }
+
+    /// Deletes the held values that the transaction has overwritten, or whose rows it has deleted. `committed` updates the totals.
+    private func forgetHeld(overwrittenBy folded: FoldedTransaction) throws(StoreError) {
+        // Conversions may stay until maintenance comes by: they are not counted, and count for nothing.
+        guard replica.catalog.held.values > 0 else { return }
+        let cells = HeldCells(clocks: replica.clocks)
+        for row in folded.rows {
+            let table = replica.catalog.tables[row.table]
+            guard table.mayHaveHeld else { continue }
+            let key = Array(context.buffer.bytes[row.key])
+            // Whoever deletes a row or makes it, under a key that was used before or not, leaves nothing of what was there.
+            if row.freshSequence != nil || row.sentinel.map(folded.wrote) ?? false {
+                forgottenHeld.add(try cells.remove(from: table.id, key: key))
+                continue
+            }
+            for cell in row.cells where folded.wrote(cell.clock) {
+                forgottenHeld.add(try cells.remove(cell.clock.column, from: table, key: key))
+            }
+        }
+    }
+
+    /// How many clocks may wait in memory.
+    private var unfoldedLimit: Int { replica.options.scale.unfoldedClocks }
+
+    /// Rows that a local transaction brings into the tables by the way, while a pass is under way: more than a small one adds.
+    static var foldedByTheWay: Int { 64 }
+
+    /// What a local transaction does about clocks that wait, before it adds its own: nothing, a step, or, if they would be too many, all.
+    private func makeRoom(rows: Int) throws(StoreError) {
+        if replica.overlay.weight + rows > unfoldedLimit || replica.overlay.bytes.count > Self.unfoldedBytes {
+            try replica.clocks.fold()
+        } else if replica.overlay.pass != nil || replica.overlay.weight > unfoldedLimit / 2 || replica.overlay.bytes.count > Self.unfoldedBytes / 2 {
+            _ = try replica.clocks.foldStep(max(Self.foldedByTheWay, 2 * rows))
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import CSQLite
+import Glibc
+import PatinaProtocol
+
+/// Compiles and runs a client's statements inside the open write transaction, under the limits and access rights that apply to clients.
+///
+/// The preupdate hook records what they change. `LocalVersionWriter` then turns that record into a version.
+final class StatementRunner {
+    private let replica: ReplicaState
+    private let connection: Connection
+    private let context: CaptureContext
+    private let indexAlarm: IndexAlarm
+    /// ANALYZE has run since the last commit.
+    @exclusivity(unchecked) var hasNewStatistics = false
+
+    init(_ replica: ReplicaState, _ indexAlarm: IndexAlarm) {
+        self.replica = replica
+        self.indexAlarm = indexAlarm
+        connection = replica.connection
+        context = replica.context
+    }
+
+    /// The one that has run last, and is not back in the cache yet: a long transaction has the same text again and again.
+    private typealias LastStatement = (sql: String, compiled: PreparedStatement)
+
+    private func recycle(_ last: inout LastStatement?) {
+        guard let (sql, compiled) = last.take() else { return }
+        connection.recycle(compiled, sql)
+    }
+
+    /// Runs the statements of one transaction.
+    func run(_ statements: [Statement], _ willRun: () -> Void) throws(StoreError) -> [StatementResult] {
+        var results: [StatementResult] = []
+        results.reserveCapacity(statements.count)
+        var start = now()
+        var returned = 0
+        var last: LastStatement?
+        defer { recycle(&last) }
+        for statement in statements {
+            willRun()
+            if let visible = context.visible {
+                recycle(&last)
+                try admit(statement, to: visible)
+            }
+            var result = try run(statement, &returned, after: &last)
+            // One reading ends a statement and begins the next.
+            let end = now()
+            result.duration = end - start
+            results.append(result)
+            start = end
+        }
+        return results
+    }
+
+    /// - Parameter returned: bytes that the transaction's statements have returned so far.
+    private func run(_ statement: Statement, _ returned: inout Int, after last: inout LastStatement?) throws(StoreError) -> StatementResult
+    {
+        // What is bound belongs to the parameters. Those of a large transaction are made anew by each reading, so these have to stay until
+        // the compiled statement has run. It does not run again before all of its parameters are bound anew.
+        if statement.isPacked { return try run(Statement(statement.sql, statement.parameters), &returned, after: &last) }
+        defer { withExtendedLifetime(statement) {} }
+        context.phase = .user
+        context.willCompile()
+        connection.boundValues(true)
+        defer {
+            connection.boundValues(false)
+            context.phase = .own
+        }
+        do throws(StoreError) {
+            let prepared = try compile(statement.sql, after: &last)
+            if prepared.updates == nil { try examine(prepared, prepared.compiledText(of: statement.sql)) }
+            context.updates = prepared.updates
+            if let insert = prepared.keylessInsert, insert.needsKeys(statement.parameters) {
+                let twin = try twin(of: insert, statement.sql)
+                twin.dateCalls = prepared.dateCalls
+                // What is bound belongs to the statement, which lives until the parameters are cleared.
+                defer { twin.clear() }
+                return try run(twin, statement, &returned)
+            }
+            return try run(prepared, statement, &returned)
+        } catch {
+            // It may have stopped between two rows, and is ended while its parameters are there.
+            recycle(&last)
+            if let excess = context.excess { throw excess }
+            if context.refusal != nil, let analysis = Analysis(statement.sql) {
+                context.phase = .own
+                if try connection.analyze(analysis) { hasNewStatistics = true }
+                return StatementResult(rowsAffected: 0, duration: .zero, rows: nil)
+            }
+            if let refusal = context.refusal ?? QueryTables.refusal(of: error) {
+                throw .statementRefused(message: refusal, sql: statement.sql)
+            }
+            throw error.isOutOfMemory ? Self.outOfMemory : indexAlarm.diagnose(error)
+        }
+    }
+
+    private func compile(_ sql: String, after last: inout LastStatement?) throws(StoreError) -> PreparedStatement {
+        if let (text, compiled) = last, StatementCache.haveSameBytes(text, sql) {
+            connection.interrupter.boundPatterns(for: sql)
+            return compiled
+        }
+        recycle(&last)
+        let compiled = try compile(sql)
+        last = (sql, compiled)
+        return compiled
+    }
+
+    /// A text of some hundred bytes can become a statement of gigabytes.
+    private func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
+        do throws(StoreError) {
+            return try QueryMemory.countedForTransaction { () throws(StoreError) in try connection.userStatement(sql) }
+        } catch {
+            guard error.isOutOfMemory else { throw error }
+            throw .busy(
+                message: "out of memory: the statement itself needs more than is left for queries and transactions (perf.memory_mb), "
+                    + "before it runs; make several of it")
+        }
+    }
+
+    static let outOfMemory = StoreError.busy(
+        message: "out of memory: the statement needs more than is left for queries and transactions (perf.memory_mb); make several of it, "
+            + "or try again later")
+
+    private func run(
+        _ prepared: PreparedStatement, _ statement: Statement, _ returned: inout Int
+    ) throws(StoreError) -> StatementResult {
+        try statement.bind(to: prepared)
+        var rows: ReturnedRows?
+        try QueryMemory.countedForTransaction { () throws(StoreError) in
+            try connection.interrupter.watching { () throws(StoreError) in
+                if prepared.columnCount > 0 { rows = try self.rows(of: prepared, &returned) } else { _ = try prepared.step() }
+            }
+        }
+        if let violation = context.excess ?? context.buffer.violation { throw violation }
+        let isReadOnly = sqlite3_stmt_readonly(prepared.handle) != 0
+        return StatementResult(
+            rowsAffected: isReadOnly ? 0 : Int(sqlite3_changes64(connection.handle)), duration: .zero, rows: rows)
+    }
+
+    private func rows(of prepared: PreparedStatement, _ returned: inout Int) throws(StoreError) -> ReturnedRows {
+        var rows: [[Value]] = []
+        let columns = prepared.columnCount
+        while try prepared.step() {
+            let row = (0..<columns).map { prepared.value($0) }
+            // A value costs memory even when it is NULL.
+            returned += row.reduce(0) { $0 + 16 + $1.contentBytes }
+            guard returned <= ReturnedRows.byteLimit else {
+                throw .tooLarge(
+                    message:
+                        "the statements of a transaction return more than \(ReturnedRows.byteLimit >> 20) MiB: ask in a query of its own")
+            }
+            rows.append(row)
+        }
+        return ReturnedRows(columns: prepared.columnNames, rows: rows)
+    }
+
+    /// Looks at a user's statement when it was compiled.
+    private func examine(_ prepared: PreparedStatement, _ sql: String) throws(StoreError) {
+        if let name = context.compiledInsert, let table = replica.catalog.table(named: name), table.keying == .rowidAlias {
+            prepared.keylessInsert = try keylessInsert(prepared, sql, table)
+        }
+        prepared.updates = UpdatedColumns(context.compiledUpdates)
+    }
+
+    private func keylessInsert(_ prepared: PreparedStatement, _ sql: String, _ table: Table) throws(StoreError) -> KeylessInsert? {
+        if replica.options.keepsNumbering(of: table.name) { return nil }
+        guard let insert = InsertText(sql) else { return nil }
+        context.phase = .own
+        defer { context.phase = .user }
+        // Those that VALUES without names are for.
+        let names = try connection.statement("SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid")
+        try names.bind(1, text: table.name)
+        var columns: [String] = []
+        while try names.step() { columns.append(names.text(0)) }
+        return KeylessInsert(prepared, insert, key: (table.keyColumns[0].name, table.id), columns: columns)
+    }
+
+    private func twin(of insert: KeylessInsert, _ sql: String) throws(StoreError) -> PreparedStatement {
+        if let compiled = insert.compiled { return compiled }
+        do throws(StoreError) {
+            let compiled = try connection.prepareUncached(insert.sql)
+            insert.compiled = compiled
+            return compiled
+        } catch {
+            throw .statementRefused(
+                message: "no keys can be made up for the rows of this statement (\(error)): give each row its key", sql: sql)
+        }
+    }
+
+    /// A reading for durations; always zero in a simulation, where real time must not show.
+    private func now() -> Duration {
+        if replica.options.simulated { return .zero }
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+    }
+
+    /// `changes()` and `last_insert_rowid()` would tell of the statement before, which was somebody else's.
+    func forgetLastStatement() throws(StoreError) {
+        try connection.statement(.enlist).run()
+        sqlite3_set_last_insert_rowid(connection.handle, 0)
+    }
+
+    private func admit(_ statement: Statement, to visible: VisibleSchema) throws(StoreError) {
+        do throws(StoreError) {
+            _ = try QueryMemory.countedForTransaction { () throws(StoreError) in try visible.admit(statement.sql) }
+        } catch {
+            throw error.isOutOfMemory ? Self.outOfMemory : error
+        }
+    }
+}

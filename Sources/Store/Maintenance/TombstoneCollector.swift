@@ -1,0 +1,126 @@
+import PatinaProtocol
+
+/// Where a pass over the tombstones stands.
+struct TombstonePass {
+    /// The table and key behind which tombstones have not been looked at, and how many of that table this pass has removed.
+    var place: (table: Int64, key: [UInt8], removed: Int) = (.min, [], 0)
+    /// Versions are missing, and fewer than at the last pass: they may be old, and would be refused once something is forgotten.
+    let areGapsShrinking: Bool
+    /// Rules that cannot be followed. Told at the end, so that the other tables have their turn.
+    var faults: [String] = []
+}
+
+/// Garbage-collects tombstones that are older than their table's retention, in short steps.
+///
+/// The position of a pass is kept in memory only, so an interrupted pass starts over.
+struct TombstoneCollector {
+    /// When a store with tombstone rules was opened, in nanoseconds since 1970.
+    var openedAt: Int64 = 0
+    /// Nil between two passes.
+    private var currentPass: TombstonePass?
+    /// How many versions were missing when the last pass began; `UInt64.max` when none was.
+    private var missingVersions = UInt64.max
+
+    /// Looks at some tombstones and removes those whose deletions are older than the retention of their table.
+    mutating func step(_ backlog: MergeBacklog, _ catchUp: CatchUpRecord, _ owner: some TransactionOwner) throws(StoreError) -> Bool {
+        let replica = backlog.replica
+        // Versions that wait for a schema have arrived, and are not merged: they may have to lose against any of the tombstones.
+        guard replica.options.forgetsDeletions, backlog.waiting.versions == 0, !replica.upkeepState.hasRefused else { return false }
+        var pass = currentPass ?? beginPass(replica)
+        var budget = MaintenanceStep.rows
+        // In the order of their ids; a table that is gone meanwhile is simply not met.
+        for table in replica.catalog.tables.sorted(by: { $0.id < $1.id }) where table.id >= pass.place.table {
+            guard let retention = table.retention else { continue }
+            // Older versions that arrive after a deletion is forgotten would be refused for good.
+            if replica.options.awaitsCatchUp ? catchUp.isCatchingUp(retention: retention.duration, replica.options) : pass.areGapsShrinking { continue }
+            if table.id > pass.place.table { pass.place = (table.id, [], 0) }
+            do throws(StoreError) {
+                budget -= try collect(table, retention, &pass, limit: budget, replica, owner)
+            } catch {
+                guard case .statementRefused(let fault, _) = error else { throw error }
+                pass.faults.append(fault)
+            }
+            guard budget > 0 else {
+                currentPass = pass
+                return true
+            }
+        }
+        currentPass = nil
+        guard pass.faults.isEmpty else { throw .statementRefused(message: pass.faults.joined(separator: "; "), sql: "") }
+        return false
+    }
+
+    private mutating func beginPass(_ replica: ReplicaState) -> TombstonePass {
+        let missing = replica.ledger.mayHaveGaps ? replica.ledger.actors.reduce(UInt64(0)) { $0 &+ (replica.ledger[$1]?.gaps.count ?? 0) } : 0
+        // A gap that stays must not keep all tombstones for ever.
+        var pass = TombstonePass(areGapsShrinking: missing > 0 && missing < missingVersions)
+        missingVersions = missing > 0 ? missing : .max
+        for rule in replica.options.tombstoneRules where replica.catalog.table(named: rule.table) == nil {
+            pass.faults.append("deletions of table \(rule.table) are to be forgotten, but there is no such table")
+        }
+        return pass
+    }
+
+    /// When the store was first opened with a rule for this table, in nanoseconds since 1970.
+    private func beginningOfRule(of table: Table, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) -> Int64 {
+        let key = CollectedTombstones.key(table, "since")
+        if let stored = try Bookkeeping.readMeta(replica.connection, key) { return stored }
+        let since = openedAt
+        try owner.write(changesMemory: false) { () throws(StoreError) in
+            replica.context.setCapturing(false)
+            try Bookkeeping.writeMeta(replica.connection, key, since)
+            replica.context.setCapturing(true)
+        }
+        return since
+    }
+
+    /// Returns how many tombstones it looked at: fewer than `limit` when the table is through.
+    private func collect(_ table: Table, _ retention: TableRetention, _ pass: inout TombstonePass, limit: Int, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) -> Int {
+        // Before there is a tombstone, so that a mistake is told early.
+        let isChosen = try retention.filter?.chooser(replica.connection)
+        let allowance = (retention.isByRule ? replica.options.tombstonesPerPass ?? .max : .max) - pass.place.removed
+        let window = TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: replica.options.wallClock()))
+        // Hosts get a rule one by one. Those without it mark no insertions, so their writes may be refused once something is forgotten.
+        if retention.isByRule, try beginningOfRule(of: table, replica, owner) >= window.wall - window.retention { return 0 }
+        guard table.mayHaveTombstones, allowance > 0 else { return 0 }
+        let statement = try replica.connection.prepareUncached(
+            """
+            SELECT t.key, t.length, v.timestamp, t.site, t.version FROM \(quoted(table.tombstoneTable)) AS t
+            LEFT JOIN __patina_versions AS v ON v.id = (t.site << \(Bookkeeping.versionBits)) | t.version
+            WHERE t.key > ?1 ORDER BY t.key LIMIT ?2
+            """)
+        try statement.bind(1, blob: pass.place.key)
+        try statement.bind(2, limit)
+        var (count, last) = (0, pass.place.key)
+        var old: [[UInt8]] = []
+        var (length, newest): (UInt64, Int64) = (0, 0)
+        while old.count < allowance, try statement.step() {
+            count += 1
+            last = statement.blob(0)
+            guard !statement.isNull(2) else { continue }
+            let timestamp = HybridTimestamp(ntp64: statement.unsigned(2))
+            guard timestamp.unixNanoseconds < window.wall - window.retention else { continue }
+            // What is not folded yet may know better.
+            let current = try replica.clocks.readTombstone(table, last, 0..<last.count)?.sentinel
+            guard let current, current.site == Int(statement.integer(3)), current.version == statement.unsigned(4) else { continue }
+            let deletion = TombstoneFilter.Deletion(
+                length: statement.unsigned(1), site: current.site, version: current.version, sequence: current.sequence,
+                timestamp: timestamp)
+            if let isChosen, try !isChosen(last, deletion) { continue }
+            old.append(last)
+            length = max(length, deletion.length)
+            newest = max(newest, timestamp.unixNanoseconds)
+        }
+        statement.reset()
+        if !old.isEmpty {
+            try owner.write(changesMemory: false) { () throws(StoreError) in
+                replica.context.setCapturing(false)
+                for key in old { try replica.clocks.deleteTombstone(table, key, 0..<key.count) }
+                try window.noteCollected(replica.connection, table, length: length, newest: newest)
+                replica.context.setCapturing(true)
+            }
+        }
+        pass.place = (table.id, last, pass.place.removed + old.count)
+        return count
+    }
+}

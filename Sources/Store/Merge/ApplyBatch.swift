@@ -1,0 +1,358 @@
+import CSQLite
+import PatinaProtocol
+
+/// One `apply` operation on its way: works within an open transaction and changes the store's ledger as it goes. When the transaction
+/// fails, the store reads its memory anew.
+struct ApplyBatch {
+    enum Outcome { case open, constraintFailed, groupNotWhole }
+
+    let replica: ReplicaState
+    let backlog: MergeBacklog
+    let usesSavepoints: Bool
+    var changes: [LedgerChange] = []
+    private(set) var refused: [RefusedChunk] = []
+    private(set) var outcome = Outcome.open
+    /// The versions that became complete, by site, in ascending order of site.
+    private(set) var completed: [(site: Int, versions: IntervalSet)] = []
+    /// Each of them has a row.
+    private(set) var allHaveRows = true
+
+    init(_ backlog: MergeBacklog, usesSavepoints: Bool) {
+        replica = backlog.replica
+        self.backlog = backlog
+        self.usesSavepoints = usesSavepoints
+    }
+
+    /// Merges a version of which all pieces are there at once, without buffering any of them. False, and nothing happened, when that is not
+    /// the plain case: the pieces are then to be applied one by one.
+    mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
+        guard !usesSavepoints, let last = pieces.last, last.id.version <= replica.numbers.accepted(of: last.id.actor),
+            last.id.lastSequence < CellRun.counterLimit, isUnheardOf(last.id), Self.areWhole(pieces, like: last.id),
+            replica.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
+        else { return false }
+        let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
+        let inserted = isLarge ? nil : InsertedRows(pieces, catalog: replica.catalog)
+        let updated = isLarge || inserted != nil || replica.connection.isForeignlyShaped ? nil : UpdatedRows(pieces, catalog: replica.catalog)
+        guard inserted != nil || updated != nil || pieces.count > 1 else { return false }
+        do throws(MergeFailure) {
+            if isLarge {
+                let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: last.id.actor, replica.connection) }
+                if try finish(VersionPieces(pieces, buffered: [], site: site, backlog), like: last, hadPartial: false) {
+                    return true
+                }
+            }
+            var assembled = AssembledVersion()
+            // Decoded only when it must be.
+            if inserted == nil, updated == nil, !assemble(pieces, &assembled) { return false }
+            let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: last.id.actor, replica.connection) }
+            if let inserted {
+                try finish(inserted, pieces, last, site)
+            } else if let updated {
+                var merger = merger(for: last.timestamp, site: site, version: last.id.version)
+                try UpdateMerger.merge(updated, updated.rows.indices, with: &merger)
+                try finish(merger, last, site, rows: updated.rows.count)
+            } else {
+                try finish(&assembled, last, site, hadPartial: false)
+            }
+            return true
+        } catch {
+            switch error {
+            case .store(let error): throw error
+            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _):
+                // Rows were written: from the start again, with savepoints and one by one.
+                outcome = .constraintFailed
+                throw .statementRefused(message: reason, sql: "")
+            }
+        }
+    }
+
+    /// Nothing of the chunk's version is here.
+    private func isUnheardOf(_ id: ChunkID) -> Bool {
+        guard let entry = replica.ledger[id.actor] else { return true }
+        return !entry.isComplete(id.version) && (entry.partials.isEmpty || entry.partials[id.version] == nil)
+    }
+
+    private static func areWhole(_ pieces: ArraySlice<Chunk>, like id: ChunkID) -> Bool {
+        if pieces.count == 1 { return id.isComplete }
+        var received = IntervalSet()
+        for piece in pieces { received.insert(piece.id.sequences) }
+        return pieces.allSatisfy { $0.id.lastSequence == id.lastSequence } && received.contains(0...id.lastSequence)
+    }
+
+    /// Puts the pieces of a version together. False when they are not the plain case.
+    private func assemble(_ pieces: ArraySlice<Chunk>, _ assembled: inout AssembledVersion) -> Bool {
+        do throws(MergeFailure) {
+            for piece in pieces {
+                let changeset = try Self.decode(piece)
+                guard try backlog.claimed(by: changeset, of: piece.id) == nil else { return false }
+                try assembled.add(changeset, of: piece.id, catalog: replica.catalog, isWhole: true)
+            }
+            return true
+        } catch {
+            return false
+        }
+    }
+
+    mutating func apply(_ chunk: Chunk) throws(StoreError) {
+        // Also when an earlier chunk of the batch brought it.
+        if replica.ledger.contains(chunk.id) { return }
+        guard replica.crashGuard.admit(GuardedWork(chunk.id.actor, version: chunk.id.version)) else {
+            return refused.append(CrashGuard.refusal(of: chunk.id))
+        }
+        do throws(MergeFailure) {
+            try merge(chunk)
+        } catch {
+            switch error {
+            case .refused(let reason), .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
+            case .deferred(let reason, let cause): refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
+            case .constraint(let reason, let cause):
+                guard usesSavepoints else {
+                    outcome = .constraintFailed
+                    throw .statementRefused(message: reason, sql: "")
+                }
+                refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
+            case .store(let error): throw error
+            }
+        }
+    }
+
+    /// The insertion of a row may stand behind a change of it, which was refused for want of the row.
+    mutating func applyRefusedAgain(_ chunks: [Chunk]) throws(StoreError) {
+        guard !refused.isEmpty, !completed.isEmpty else { return }
+        let late = Set(refused.map(\.id))
+        refused = []
+        for chunk in chunks where late.contains(chunk.id) { try apply(chunk) }
+    }
+
+    /// Throws, which rolls the transaction back, when the group must not be committed without its refused chunks.
+    mutating func checkWhole(_ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) {
+        guard !group.isWhole(despite: refused + excluded) else { return }
+        outcome = .groupNotWhole
+        throw .statementRefused(message: "a refused version may have overwritten other versions of its group", sql: "")
+    }
+
+    mutating func apply(_ empty: EmptyVersions) throws(StoreError) {
+        let entry = replica.ledger[empty.actor]
+        guard !(entry?.incomplete(in: empty.versions).isEmpty ?? false), replica.crashGuard.admit(.merges) else { return }
+        let site = try replica.sites.makeOrdinal(of: empty.actor, replica.connection)
+        let hasPartials = entry?.partials.keys.contains { empty.versions.contains($0) } ?? false
+        if hasPartials {
+            try Bookkeeping.deleteChunks(replica.connection, site: site, empty.versions)
+            try backlog.stopWaiting(site, empty.versions)
+        }
+        complete(empty.actor, site, empty.versions, hasRow: false)
+    }
+
+    /// Writes the ranges of complete versions that grew, now or earlier.
+    func writeRanges() throws(StoreError) {
+        try replica.unwritten.write(PostponedRanges.union(replica.unwritten.postponed.sites, completed), replica.books)
+    }
+
+    /// Our own versions decide about the numbers of those to come.
+    var isPostponable: Bool { !completed.isEmpty && completed.allSatisfy { $0.site != replica.ownSite } }
+
+    mutating func complete(_ actor: ActorID, _ site: Int, _ versions: ClosedRange<UInt64>, hasRow: Bool) {
+        if !hasRow { allHaveRows = false }
+        backlog.buffered.isExact = false
+        if replica.catalog.isSearchDue { (replica.upkeepState.mayHaveCleanup, replica.catalog.isSearchDue) = (true, false) }
+        replica.context.recorder?.endVersion(actor, versions.upperBound)
+        replica.ledger.apply(.completed(actor, versions: versions))
+        changes.append(.completed(actor, versions: versions))
+        if let index = completed.firstIndex(where: { $0.site == site }) {
+            completed[index].versions.insert(versions)
+        } else {
+            completed.append((site, IntervalSet(versions)))
+        }
+    }
+
+    // MARK: One chunk
+
+    private mutating func merge(_ chunk: Chunk) throws(MergeFailure) {
+        let id = chunk.id
+        let limit = replica.numbers.accepted(of: id.actor)
+        guard id.version <= limit else { throw .refused("version \(id.version) is over the limit of \(limit)") }
+        guard id.lastSequence < CellRun.counterLimit else { throw .refused("sequence number \(id.lastSequence) is over the limit") }
+        let partial = replica.ledger[id.actor]?.partials[id.version]
+        if let partial, partial.lastSequence != id.lastSequence {
+            throw .refused("other chunks say that the version ends at sequence number \(partial.lastSequence)")
+        }
+        if !id.isComplete, try mergeInsertedPiece(chunk, partial?.received ?? IntervalSet()) { return }
+        let changeset = try Self.decode(chunk)
+        let claimed = try backlog.claimed(by: changeset, of: id)
+        var received = partial?.received ?? IntervalSet()
+        for range in claimed?.ranges ?? [id.sequences] { received.insert(range) }
+        var assembled = AssembledVersion()
+        var unknown = try assembled.addKnown(changeset, of: id, catalog: replica.catalog, isWhole: claimed == nil)
+        let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: id.actor, replica.connection) }
+        if unknown == nil, received.contains(0...id.lastSequence), partial != nil, !(id.isComplete && claimed == nil) {
+            if claimed == nil, try finishBuffered(chunk, site) { return }
+            let buffered = try inStore { () throws(StoreError) in
+                try Bookkeeping.readBuffered(replica.connection, site: site, actor: id.actor, id.version...id.version, withBodies: true)
+            }
+            for piece in buffered where unknown == nil {
+                unknown = try assembled.addKnown(
+                    try Self.decode(piece.chunk), of: piece.chunk.id, catalog: replica.catalog, isWhole: piece.claimed == nil)
+            }
+        }
+        if let unknown {
+            try hold(chunk, claimed, site, waitsFor: unknown)
+            return
+        }
+        guard received.contains(0...id.lastSequence) else {
+            let isSeparate = claimed == nil && PieceRows(changeset, of: id, replica.catalog) != nil
+            replica.separatePieces.note(id, site: site, replica.catalog, isSeparate: isSeparate)
+            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : "cells that the peer has dropped")
+            return
+        }
+        try finish(&assembled, chunk, site, hadPartial: partial != nil)
+    }
+
+    /// Takes a piece that has nothing but inserted rows, which need not be decoded to be kept. False when it needs a closer look.
+    private mutating func mergeInsertedPiece(_ chunk: Chunk, _ known: IntervalSet) throws(MergeFailure) -> Bool {
+        guard let inserted = InsertedRows([chunk], catalog: replica.catalog) else { return false }
+        var received = known
+        received.insert(chunk.id.sequences)
+        let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: chunk.id.actor, replica.connection) }
+        if received.contains(0...chunk.id.lastSequence) { return try finishBuffered(chunk, site) }
+        replica.separatePieces.note(chunk.id, site: site, replica.catalog, isSeparate: inserted.areInOrder)
+        try hold(chunk, nil, site, waitsFor: nil)
+        return true
+    }
+
+    /// Merges a version whose other pieces are buffered, if they are many and can be merged one by one.
+    private mutating func finishBuffered(_ chunk: Chunk, _ site: Int) throws(MergeFailure) -> Bool {
+        let buffered = try inStore { () throws(StoreError) in
+            try Bookkeeping.readBuffered(
+                replica.connection, site: site, actor: chunk.id.actor, chunk.id.version...chunk.id.version, withBodies: false)
+        }
+        let bytes = buffered.reduce(chunk.body.count) { $0 + $1.bytes }
+        guard Self.isLarge(pieces: buffered.count, bytes: bytes), buffered.allSatisfy({ $0.claimed == nil }) else { return false }
+        let pieces = VersionPieces([chunk], buffered: buffered.map(\.chunk.id), site: site, backlog)
+        return try finish(pieces, like: chunk, hadPartial: true)
+    }
+
+    /// Merges a version of which everything is there.
+    mutating func finish(_ assembled: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) {
+        let version = chunk.id.version
+        var hasRow = false
+        try withSavepoint { (batch: inout ApplyBatch) throws(MergeFailure) in
+            hasRow = try batch.merge(&assembled, chunk, site, hadPartial: hadPartial)
+        }
+        try inStore { () throws(StoreError) in
+            if hadPartial { try backlog.stopWaiting(site, version...version) }
+            try backlog.noteLost(assembled.lost, site: site, version: version)
+        }
+        complete(chunk.id.actor, site, version...version, hasRow: hasRow)
+        replica.clock.observe(chunk.timestamp, wall: replica.options.wallClock())
+    }
+
+    /// Merges a version of inserted rows: without decoding it, unless one of the rows is there already.
+    private mutating func finish(_ inserted: InsertedRows, _ pieces: ArraySlice<Chunk>, _ last: Chunk, _ site: Int) throws(MergeFailure) {
+        var merger = merger(for: last.timestamp, site: site, version: last.id.version)
+        let done = try merger.insert(inserted, inserted.rows.indices)
+        if done < inserted.rows.count {
+            var assembled = AssembledVersion()
+            guard assemble(pieces, &assembled) else { throw .refused("the chunks of a version do not fit each other") }
+            // A key that comes twice was put together: then the rows that are inserted meet themselves, which changes nothing.
+            let rest = assembled.rows.count == inserted.rows.count ? assembled.rows[done...] : assembled.rows[...]
+            for row in rest { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }
+        }
+        try finish(merger, last, site, rows: inserted.rows.count)
+    }
+
+    /// All of the so many rows of a version have been merged.
+    private mutating func finish(_ merger: RowMerger, _ last: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
+        if !merger.keys.isEmpty { try writeVersion(merger, last, site, rows: rows) }
+        complete(last.id.actor, site, last.id.version...last.id.version, hasRow: !merger.keys.isEmpty)
+        replica.clock.observe(last.timestamp, wall: replica.options.wallClock())
+    }
+
+    /// Writes the row of a merged version, and the pages of its key list if it has so many rows.
+    private func writeVersion(_ merger: RowMerger, _ chunk: Chunk, _ site: Int, rows: Int) throws(MergeFailure) {
+        try inStore { () throws(StoreError) in
+            var stored = StoredVersion(
+                actor: chunk.id.actor, site: site, version: chunk.id.version, timestamp: chunk.timestamp,
+                lastSequence: chunk.id.lastSequence, keys: merger.keys.finish())
+            if rows > KeyPages.rowLimit { stored.keys = try KeyPages.write(stored, clocks: replica.clocks) }
+            try Bookkeeping.insertVersion(
+                replica.connection, site: site, version: stored.version, timestamp: stored.timestamp, lastSequence: stored.lastSequence,
+                keys: stored.keys)
+        }
+    }
+
+    /// Keeps a chunk until the rest of its version, or the schema for it, is there.
+    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: String?) throws(MergeFailure) {
+        try backlog.countWaiting(chunk, site: site, reason: reason)
+        if reason == nil { try backlog.checkRoom(for: chunk, site: site) }
+        backlog.buffered.bytes += chunk.body.count
+        let kept = try claimed.map { (claimed) throws(MergeFailure) in try joined(chunk, claimed, site) }
+        try inStore { () throws(StoreError) in
+            try Bookkeeping.bufferChunk(replica.connection, site: site, kept?.chunk ?? chunk, claimed: kept?.claimed)
+        }
+        for change in chunk.id.changes(claiming: claimed) {
+            replica.ledger.apply(change)
+            changes.append(change)
+        }
+    }
+
+    /// True when the version got a row.
+    private func merge(_ version: inout AssembledVersion, _ chunk: Chunk, _ site: Int, hadPartial: Bool) throws(MergeFailure) -> Bool {
+        version.sortForMerge()
+        var merger = merger(for: chunk.timestamp, site: site, version: chunk.id.version)
+        for row in version.rows { try merger.merge(row.change, into: row.table, key: row.key, existence: row.existence) }
+        if hadPartial {
+            try inStore { () throws(StoreError) in
+                try Bookkeeping.deleteChunks(replica.connection, site: site, chunk.id.version...chunk.id.version)
+            }
+        }
+        // A version that lost every cell has nothing to serve: it is complete, and empty.
+        let hasRow = !merger.keys.isEmpty || !version.lost.isEmpty
+        if hasRow { try writeVersion(merger, chunk, site, rows: version.rows.count) }
+        return hasRow
+    }
+
+    /// What merges the rows of a version.
+    func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
+        var merger = RowMerger(catalog: replica.catalog, clocks: replica.clocks, site: site, version: version)
+        merger.reversesTies = replica.options.reversesTies
+        merger.tally = replica.tally
+        merger.tally?.enter(site: site, timestamp)
+        if replica.options.forgetsDeletions {
+            merger.times = TombstoneWindow.Times(wall: replica.options.wallClock(), written: timestamp.unixNanoseconds)
+        }
+        return merger
+    }
+
+    mutating func withSavepoint(_ body: (inout ApplyBatch) throws(MergeFailure) -> Void) throws(MergeFailure) {
+        guard usesSavepoints else { return try body(&self) }
+        let changes = replica.overlay.changes
+        let mark = replica.context.recorder?.mark
+        let (waiting, counted) = (backlog.waiting, replica.tally?.mark)
+        try inStore { () throws(StoreError) in try replica.connection.statement("SAVEPOINT one_version").run() }
+        do throws(MergeFailure) {
+            try body(&self)
+        } catch {
+            // SQLite takes back everything itself when a page finds no room before the transaction ends.
+            guard replica.connection.isInTransaction else { throw error }
+            try inStore { () throws(StoreError) in
+                try replica.connection.statement("ROLLBACK TO one_version").run()
+                try replica.connection.statement("RELEASE one_version").run()
+                if let mark { replica.context.recorder?.rollBack(to: mark) }
+                backlog.waiting = waiting
+                if let counted { replica.tally?.rollBack(to: counted) }
+                try replica.restoreClocks(changes: changes)
+                try replica.catalog.readHeld(replica.connection)
+            }
+            throw error
+        }
+        try inStore { () throws(StoreError) in try replica.connection.statement("RELEASE one_version").run() }
+    }
+
+    static func decode(_ chunk: Chunk) throws(MergeFailure) -> Changeset {
+        do { return try ChangesetCodec.decode(chunk.body) } catch { throw .refused(error.reason) }
+    }
+
+    func inStore<Result>(_ body: () throws(StoreError) -> Result) throws(MergeFailure) -> Result {
+        do { return try body() } catch { throw .store(error) }
+    }
+}

@@ -1,0 +1,168 @@
+import PatinaProtocol
+
+/// Merges deferred versions from the `MergeBacklog` after the schema has changed or a table was resumed.
+struct DeferredVersionMerger<Owner: TransactionOwner> {
+    private let backlog: MergeBacklog
+    private let owner: Owner
+    private var replica: ReplicaState { backlog.replica }
+
+    init(_ backlog: MergeBacklog, _ owner: Owner) {
+        self.backlog = backlog
+        self.owner = owner
+    }
+
+    /// Versions that are tried in one step.
+    private static var retriedVersions: Int { 32 }
+
+    /// Bytes of theirs, unless one alone has more.
+    private static var retriedBytes: Int64 { 4 << 20 }
+
+    /// Retries the next few versions, oldest first.
+    func retry(after last: WaitingPlace) throws(StoreError) -> [LedgerChange] {
+        let statement = try replica.connection.statement(
+            """
+            SELECT w.site, w.version, w.bytes, coalesce(
+                (SELECT c.timestamp FROM __patina_chunks AS c WHERE c.site = w.site AND c.version = w.version LIMIT 1), 0) AS written
+            FROM __patina_waiting AS w WHERE (written, w.site, w.version) > (?1, ?2, ?3)
+            ORDER BY written, w.site, w.version LIMIT \(Self.retriedVersions)
+            """
+        )
+        try statement.bind(1, last.written)
+        try statement.bind(2, last.site)
+        try statement.bind(3, last.version)
+        var versions: [WaitingPlace] = []
+        var bytes: Int64 = 0
+        while try statement.step() {
+            bytes += statement.integer(2)
+            if bytes > Self.retriedBytes || replica.crashGuard.policy.isIsolating, !versions.isEmpty { break }
+            versions.append(
+                WaitingPlace(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1)))
+        }
+        statement.reset()
+        guard let end = versions.last else {
+            // What was merged may be what the others needed. Each pass merges something, or has a step that fails, so there is a last one.
+            let isAgain = replica.upkeepState.hasPassedOver || replica.upkeepState.hasFailed && replica.upkeepState.hasMerged
+            replica.upkeepState.retried = isAgain ? .start : nil
+            (replica.upkeepState.hasFailed, replica.upkeepState.hasMerged, replica.upkeepState.hasPassedOver) = (false, false, false)
+            return []
+        }
+        replica.upkeepState.retried = end
+        var batch = ApplyBatch(backlog, usesSavepoints: true)
+        do throws(StoreError) {
+            return try owner.write(changesMemory: true) { () throws(StoreError) in
+                replica.context.stopCapturing()
+                for place in versions { try batch.retry(site: place.site, version: place.version) }
+                try batch.writeRanges()
+                replica.context.setCapturing(true)
+                if !batch.completed.isEmpty { replica.upkeepState.hasMerged = true }
+                return batch.changes
+            }
+        } catch {
+            // Where deletions are forgotten, their order alone tells a row from its former self: nothing goes before what failed.
+            if !replica.options.forgetsDeletions {
+                replica.upkeepState.hasPassedOver = true
+            } else if replica.upkeepState.retried == end {
+                replica.upkeepState.retried = last
+            }
+            throw error
+        }
+    }
+
+    /// The versions that wait, in the order in which they were written.
+    func places(onlySwitches: Bool) throws(StoreError) -> [WaitingPlace] {
+        let statement = try replica.connection.prepareUncached(
+            """
+            SELECT min(c.timestamp) AS written, w.site, w.version FROM __patina_waiting AS w
+            JOIN __patina_chunks AS c ON c.site = w.site AND c.version = w.version
+            \(onlySwitches ? "WHERE substr(c.body, 1, length(?1)) = ?1" : "")
+            GROUP BY w.site, w.version ORDER BY written, w.site, w.version
+            """)
+        if onlySwitches { try statement.bind(1, blob: PauseSwitches.heading) }
+        var places: [WaitingPlace] = []
+        while try statement.step() {
+            places.append(WaitingPlace(written: statement.integer(0), site: Int(statement.integer(1)), version: statement.unsigned(2)))
+        }
+        return places
+    }
+
+    /// Those that cannot be merged go on waiting.
+    func merge(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+        guard !places.isEmpty else { return [] }
+        if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
+        var batch = ApplyBatch(backlog, usesSavepoints: true)
+        return try owner.write(changesMemory: true) { () throws(StoreError) in
+            replica.context.stopCapturing()
+            for place in places { try batch.retry(site: place.site, version: place.version) }
+            try batch.writeRanges()
+            replica.context.setCapturing(true)
+            return batch.changes
+        }
+    }
+
+    /// As `merge`, with a transaction for each version. After a failure the remaining versions keep waiting.
+    private func mergeIsolated(_ places: [WaitingPlace]) throws(StoreError) -> [LedgerChange] {
+        var changes: [LedgerChange] = []
+        for place in places {
+            do throws(StoreError) { changes += try merge([place]) } catch {
+                // The node has to learn what was committed.
+                if changes.isEmpty { throw error } else { break }
+            }
+        }
+        return changes
+    }
+}
+
+extension ApplyBatch {
+    /// Merges a version of many pieces one by one, if all are here and the schema fits them by now.
+    private mutating func retrySeparately(site: Int, actor: ActorID, version: UInt64) throws(StoreError) -> Bool {
+        let buffered = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: false)
+        let isLarge = Self.isLarge(pieces: buffered.count, bytes: buffered.reduce(0) { $0 + $1.bytes })
+        guard isLarge, buffered.allSatisfy({ $0.claimed == nil }), let last = buffered.last?.chunk else { return false }
+        var received = IntervalSet()
+        for piece in buffered { received.insert(piece.chunk.id.sequences) }
+        guard received.contains(0...last.id.lastSequence) else { return false }
+        do throws(MergeFailure) {
+            let pieces = VersionPieces([], buffered: buffered.map(\.chunk.id), site: site, backlog)
+            return try finish(pieces, like: last, hadPartial: true)
+        } catch {
+            if case .store(let error) = error { throw error }
+            return false
+        }
+    }
+
+    /// Merges a version that waits, if the schema fits it by now. Otherwise what its chunks account for may have grown.
+    mutating func retry(site: Int, version: UInt64) throws(StoreError) {
+        let actor = replica.sites.actors[site]
+        guard replica.crashGuard.admit(GuardedWork(actor, version: version)) else { return }
+        if try retrySeparately(site: site, actor: actor, version: version) { return }
+        let pieces = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: true)
+        guard let last = pieces.last?.chunk else { return }
+        do throws(MergeFailure) {
+            var assembled = AssembledVersion()
+            var received = IntervalSet()
+            var unknown: String?
+            for piece in pieces {
+                let changeset = try Self.decode(piece.chunk)
+                var claimed = piece.claimed
+                if claimed != nil, backlog.wanted(changeset, of: piece.chunk.id).isEmpty {
+                    // What the chunk lacks is not wanted here any more.
+                    claimed = nil
+                    try inStore { () throws(StoreError) in try Bookkeeping.bufferChunk(replica.connection, site: site, piece.chunk) }
+                    replica.ledger.apply(.buffered(piece.chunk.id))
+                    changes.append(.buffered(piece.chunk.id))
+                }
+                for range in claimed?.ranges ?? [piece.chunk.id.sequences] { received.insert(range) }
+                unknown =
+                    try assembled.addKnown(changeset, of: piece.chunk.id, catalog: replica.catalog, isWhole: claimed == nil) ?? unknown
+            }
+            if let unknown { backlog.waitingReasons.note(unknown) }
+            guard unknown == nil, received.contains(0...last.id.lastSequence) else { return }
+            try finish(&assembled, last, site, hadPartial: true)
+        } catch {
+            // It goes on waiting; a constraint that fails may hold once the schema changes again.
+            if case .store(let error) = error { throw error }
+            // Or it is a change of a row whose insertion waits as well, behind it.
+            replica.upkeepState.hasFailed = true
+        }
+    }
+}

@@ -1,0 +1,179 @@
+import PatinaProtocol
+
+/// The versions that have arrived but cannot be merged yet, and the limits on them.
+///
+/// A *partial* version lacks some of its chunks. A *deferred* version needs a table or column that the schema lacks, a table that is
+/// paused, or cells that its sender had dropped. The chunks of both kinds are stored in `__patina_chunks` and entered in the ledger, so
+/// sync does not fetch them again and peers can read them from this node unchanged.
+final class MergeBacklog {
+    let replica: ReplicaState
+    /// The totals of the deferred versions, equal to what is on disk.
+    var waiting = WaitingTotals()
+    /// Why they are deferred, as far as they were examined since the start or the last schema change.
+    var waitingReasons = WaitingReasons()
+    /// The size of all stored chunks.
+    var buffered = BufferedBytes()
+    var courtesy = MergeCourtesy()
+    private var lacked = LackedNames()
+
+    private var connection: Connection { replica.connection }
+    private var catalog: Catalog { replica.catalog }
+
+    init(_ replica: ReplicaState) { self.replica = replica }
+
+    func reload() throws(StoreError) {
+        waiting = try SchemaBookkeeping.readWaitingTotals(connection)
+        buffered = BufferedBytes()
+    }
+
+    // MARK: Deferred versions
+
+    /// The sequence numbers that a chunk accounts for; nil: all of its range. A chunk that may lack cells which we want accounts for those
+    /// that it has, so that the others are still asked for. Refuses a chunk that accounts for nothing.
+    func claimed(by changeset: Changeset, of id: ChunkID) throws(MergeFailure) -> IntervalSet? {
+        guard let first = wanted(changeset, of: id).first else { return nil }
+        var claimed = IntervalSet()
+        for row in changeset.rows {
+            // In a table with columns such a sentinel stands for a cell that was dropped (`Table.current`).
+            let isStandIn =
+                row.causalLength == 1 && !(catalog.table(named: changeset.tables[row.table].name)?.columns.isEmpty ?? true)
+            if let sentinel = row.sentinel, !isStandIn { claimed.insert(sentinel.sequence...sentinel.sequence) }
+            for cell in row.cells { claimed.insert(cell.sequence...cell.sequence) }
+        }
+        claimed = claimed.intersection(IntervalSet(id.sequences))
+        guard claimed.isEmpty else { return claimed }
+        let name = first.column.isEmpty ? "table \(first.table)" : "column \(first.table).\(first.column)"
+        throw .deferred("the peer has dropped \(name), of which cells are wanted here", .incomplete)
+    }
+
+    /// Counts a chunk that is about to be buffered, if its version waits, or begins to. Refuses it over the bounds.
+    func countWaiting(_ chunk: Chunk, site: Int, reason: String?) throws(MergeFailure) {
+        do throws(StoreError) {
+            let known = waiting.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
+            guard reason != nil || known != nil else { return }
+            let fits =
+                waiting.bytes + chunk.body.count <= replica.options.limits.waitingBytes
+                && (known != nil || waiting.versions < replica.options.limits.waitingVersions)
+            if let reason { waitingReasons.note(reason) }
+            // Without a reason the version has waited and can be merged now: its rest has the bounds of any version in part.
+            guard fits || reason == nil else {
+                replica.upkeepState.hasRefused = true
+                throw .statementRefused(message: "\(reason ?? ""); \(waiting.versions) versions wait already", sql: "")
+            }
+            try SchemaBookkeeping.setWaiting(
+                connection, site: site, version: chunk.id.version, bytes: (known ?? 0) + chunk.body.count)
+            waiting.bytes += chunk.body.count
+            if known == nil { waiting.versions += 1 }
+        } catch {
+            if case .statementRefused(let message, _) = error { throw .deferred(message, .noRoomToWait) }
+            throw .store(error)
+        }
+    }
+
+    /// The versions are complete, or empty.
+    func stopWaiting(_ site: Int, _ versions: ClosedRange<UInt64>) throws(StoreError) {
+        guard waiting.versions > 0 else { return }
+        let gone = try SchemaBookkeeping.deleteWaiting(connection, site: site, versions)
+        waiting = WaitingTotals(versions: waiting.versions - gone.versions, bytes: waiting.bytes - gone.bytes)
+    }
+
+    /// Remembers what a version that has just been merged lacks, so that it is not served as if it were whole. What we had not heard of
+    /// before is taken as dropped from now on: the schema that has lost it is the newer one.
+    func noteLost(_ names: Set<DroppedName>, site: Int, version: UInt64) throws(StoreError) {
+        guard !names.isEmpty else { return }
+        for name in names.sorted() {
+            let id = try SchemaBookkeeping.noteDropped(connection, name, active: !catalog.has(name))
+            if !catalog.has(name), catalog.dropped.insert(name).inserted { replica.upkeepState.schemaChanged() }
+            let table = catalog.has(name) ? SchemaBookkeeping.lackingFromOthers : 0
+            try SchemaBookkeeping.addThin(connection, dropped: id, site: site, version...version, table: table)
+        }
+    }
+
+    /// The names of what a chunk may lack and what is waited for.
+    func wanted(_ changeset: Changeset, of id: ChunkID) -> [DroppedName] {
+        if changeset.omitted.isEmpty { return [] }
+        let now = replica.options.wallClock()
+        let names = changeset.omittedNames.filter { catalog.has($0) && lacked.isWanted($0, for: id, now: now) }
+        // What is kept for want of these cells need not wait any longer.
+        if lacked.takeResignation() { replica.upkeepState.retried = .start }
+        return names
+    }
+
+    // MARK: Partial versions
+
+    /// Refuses a chunk that would exceed `StoreOptions.partialBytes`; sync requests it again later. The limit exists because the rest of a
+    /// version never arrives if its writer died before sending it.
+    func checkRoom(for chunk: Chunk, site: Int) throws(MergeFailure) {
+        let (count, limit) = (chunk.body.count, replica.options.partialBytes)
+        guard buffered.bytes + count > limit else { return }
+        do throws(StoreError) {
+            if !buffered.isExact { buffered = BufferedBytes(bytes: try countBuffered(), isExact: true) }
+            guard buffered.bytes + count > limit else { return }
+            // What has begun may end, and make room by that: all of them within twice the limit, and the largest whatever its size.
+            if replica.ledger[chunk.id.actor]?.partials[chunk.id.version] != nil {
+                if buffered.bytes + count <= 2 * limit { return }
+                if try countBuffered(site: site, version: chunk.id.version) >= buffered.bytes / 2 { return }
+            }
+        } catch {
+            throw .store(error)
+        }
+        throw .refused("\(buffered.bytes >> 20) MiB of versions that are not complete are here already; it is asked for again later")
+    }
+
+    private func countBuffered() throws(StoreError) -> Int {
+        Int(try connection.integer("SELECT coalesce(sum(length(body)), 0) FROM __patina_chunks"))
+    }
+
+    private func countBuffered(site: Int, version: UInt64) throws(StoreError) -> Int {
+        let sum = try connection.statement("SELECT coalesce(sum(length(body)), 0) FROM __patina_chunks WHERE site = ?1 AND version = ?2")
+        try sum.bind(1, site)
+        try sum.bind(2, version)
+        defer { sum.reset() }
+        return try sum.step() ? Int(sum.integer(0)) : 0
+    }
+
+    /// Takes the oldest parts away when there are many. To be called before anybody was told that they are here: so whoever has such a
+    /// version is asked for all of it.
+    func dropOldParts(_ owner: some TransactionOwner) throws(StoreError) {
+        var excess = try countBuffered() - replica.options.partialBytes / 2
+        guard excess > 0 else { return }
+        var parts: [(site: Int, version: UInt64)] = []
+        let oldest = try connection.prepareUncached(
+            """
+            SELECT site, version, sum(length(body)) FROM __patina_chunks AS c
+            WHERE site <> \(replica.ownSite) AND NOT EXISTS (SELECT 1 FROM __patina_waiting AS w WHERE w.site = c.site AND w.version = c.version)
+            GROUP BY site, version ORDER BY max(timestamp), site, version
+            """)
+        while excess > 0, try oldest.step() {
+            parts.append((Int(oldest.integer(0)), oldest.unsigned(1)))
+            excess -= Int(oldest.integer(2))
+        }
+        oldest.reset()
+        guard !parts.isEmpty else { return }
+        try owner.write(changesMemory: false) { () throws(StoreError) in
+            for part in parts { try Bookkeeping.deleteChunks(connection, site: part.site, part.version...part.version) }
+        }
+    }
+}
+
+/// What versions wait for, each thing once.
+struct WaitingReasons: Hashable {
+    /// More than clusters have tables. Of more the last ones are told, so that none is left out for good.
+    static let limit = 256
+
+    private var reasons: [String] = []
+    private(set) var text: String?
+
+    mutating func note(_ reason: String) {
+        guard !reasons.contains(reason), !reason.hasPrefix(PauseState.reason) else { return }
+        if reasons.count == Self.limit { reasons.removeFirst() }
+        reasons.append(reason)
+        text = reasons.joined(separator: ", ")
+    }
+}
+
+/// Bytes of the chunks that are buffered, or more: what became complete is taken off when it matters.
+struct BufferedBytes {
+    var bytes = Int.max / 2
+    var isExact = false
+}

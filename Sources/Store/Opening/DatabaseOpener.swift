@@ -1,0 +1,213 @@
+import CSQLite
+import Glibc
+import PatinaProtocol
+
+/// The steps of opening a database that come before a `Store` exists: it configures the connection, creates or migrates Patina's tables,
+/// establishes the identity and loads the catalog.
+struct DatabaseOpener {
+    let connection: Connection
+    let options: StoreOptions
+
+    /// Sets up a fresh connection: journal, durability, caches.
+    func configure(for location: StoreLocation) throws(StoreError) {
+        if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
+        // Takes effect in a new database only.
+        if options.template == nil { try connection.execute("PRAGMA page_size = \(options.scale.pageBytes)") }
+        switch location {
+        case .file, .virtual, .immutable:
+            sqlite3_busy_timeout(connection.handle, 5_000)
+            // Some of these statements write. SQLite would move a long log after them, past its mark, and into the last room of a full
+            // disk.
+            sqlite3_wal_autocheckpoint(connection.handle, 0)
+            // Takes effect in a new database only.
+            try connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
+            try connection.execute("PRAGMA journal_mode = WAL")
+            try connection.execute("PRAGMA journal_size_limit = \(options.logBytes)")
+            if case .file = location, !options.simulated {
+                try connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)")
+                // The log's files stay after a clean end, empty: who may only read could not make them, and so not read the database.
+                var stays: CInt = 1
+                sqlite3_file_control(connection.handle, "main", SQLITE_FCNTL_PERSIST_WAL, &stays)
+            }
+            try connection.execute("PRAGMA synchronous = \(options.synchronous.rawValue)")
+        case .memory:
+            try connection.execute("PRAGMA journal_mode = MEMORY")
+            if !options.sharesMemory { try connection.execute("PRAGMA locking_mode = EXCLUSIVE") }
+        }
+        try connection.execute("PRAGMA cache_size = -\(options.scale.writerCacheKiB)")
+        try connection.execute("PRAGMA temp_store = MEMORY")
+        // Changed pages for which the cache has no room go to the log before the transaction ends: the largest merge must not take more.
+        try connection.execute("PRAGMA cache_spill = \(options.scale.spills ? "ON" : "OFF")")
+        _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1)
+    }
+
+    /// What opening the database found out.
+    struct Identity {
+        var sites: SiteTable
+        /// Our own actor among them.
+        var site: Int
+        /// The generation of this opening, and where our version numbers go on.
+        var plan: VersionPlan
+        /// Versions up to this one may be given out.
+        var reserved: UInt64
+        /// The database has just begun as a copy of a template: there is nothing in it.
+        var isEmpty = false
+        /// Where the database has been, and where it is.
+        var homes: [MemberLife.Home] = []
+        /// Whose copy the database was.
+        var former: FormerIdentity?
+        /// `LostLog`
+        var loss: String?
+    }
+
+    /// Gives the database a new identity when its twin keeps the old one.
+    private func leaveIdentityToTwin() throws(StoreError) {
+        guard let floor = try Bookkeeping.readMeta(connection, Twin.floorKey), let former = try Bookkeeping.readMeta(connection, "site"),
+            let generation = try Bookkeeping.readMeta(connection, "generation")
+        else { return }
+        try Bookkeeping.writeMeta(connection, Twin.formerSiteKey, former)
+        try Bookkeeping.writeMeta(connection, Twin.formerFloorKey, floor)
+        try Bookkeeping.writeMeta(connection, Twin.leftSiteKey, former)
+        try Bookkeeping.writeMeta(connection, Twin.leftFloorKey, floor)
+        try connection.execute("DELETE FROM __patina_meta WHERE key = '\(Twin.floorKey)'")
+        let sites = SiteTable()
+        try sites.reload(connection)
+        let drawn = if options.simulated, let given = options.identity { given } else { try Self.freshIdentity() }
+        let identity = sites.actors.indices.contains(Int(former)) ? Twin.identity(drawn, above: sites.actors[Int(former)]) : drawn
+        try CopyIdentity.give(connection, identity, generation: UInt64(clamping: generation), isRestored: false)
+    }
+
+    /// Notes where the database is, and where its numbers went on when it came there. Returns all places that are remembered.
+    private func noteHome(floor: UInt64) throws(StoreError) -> [MemberLife.Home] {
+        guard let home = options.simulated ? options.home : Twin.home(connection) else { return [] }
+        var known: [(home: Int64, floor: Int64)] = []
+        while known.count < MemberLife.homeLimit, let home = try Bookkeeping.readMeta(connection, Twin.key(Twin.homeKey, known.count)) {
+            known.append((home, try Bookkeeping.readMeta(connection, Twin.key(Twin.homeFloorKey, known.count)) ?? 0))
+        }
+        if known.first?.home != home {
+            known = Array(([(home, Int64(clamping: floor))] + known).prefix(MemberLife.homeLimit))
+            for (place, entry) in known.enumerated() {
+                try Bookkeeping.writeMeta(connection, Twin.key(Twin.homeKey, place), entry.home)
+                try Bookkeeping.writeMeta(connection, Twin.key(Twin.homeFloorKey, place), entry.floor)
+            }
+        }
+        return known.reversed().map { MemberLife.Home(name: UInt64(bitPattern: $0.home), floor: UInt64(clamping: $0.floor)) }
+    }
+
+    /// Gives the connection `StoreOptions.pages`. Nil unless it is the first to open them.
+    func attachPages() throws(StoreError) -> Identity? {
+        guard let pages = options.pages else { return nil }
+        let actor = if let given = options.identity { given } else { try Self.freshIdentity() }
+        let isFirst = pages.attach(to: connection, as: actor)
+        if options.sharesMemory { try pages.handOver(connection) }
+        return isFirst ? firstIdentity(actor) : nil
+    }
+
+    /// Of a copy of a template that has just got its actor.
+    private func firstIdentity(_ actor: ActorID) -> Identity {
+        let facts = VersionPlan.Facts(actor: actor, generation: 0, head: 0, newest: nil, isRestored: false, wall: options.wallClock())
+        let plan = VersionPlan(unreserved: facts)
+        return Identity(sites: SiteTable(actor), site: 0, plan: plan, reserved: plan.floor + VersionReservation.block, isEmpty: true)
+    }
+
+    /// Creates our tables in a new database, and counts this opening. What this returns is durable, whatever `synchronous` says.
+    ///
+    /// - Parameter reservation: written before the database counts the opening, so that it is never behind the database; nil in memory.
+    func openIdentity(_ reservation: ReservationFile?) throws(StoreError) -> Identity {
+        if options.template != nil {
+            let actor = if let given = options.identity { given } else { try Self.freshIdentity() }
+            if try StoreTemplate.begin(connection, as: actor) { return firstIdentity(actor) }
+        }
+        try connection.execute("PRAGMA synchronous = FULL")
+        try connection.execute("BEGIN IMMEDIATE")
+        do throws(StoreError) {
+            let isOurs = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = '__patina_meta'") > 0
+            if !isOurs { try create() }
+            // A copy has no actor of its own before it is opened.
+            if isOurs, try Bookkeeping.readMeta(connection, CopyIdentity.copyKey) != nil {
+                let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
+                try CopyIdentity.give(connection, identity, generation: 0, isRestored: false)
+            }
+            try DatabaseFormat.migrate(connection)
+            try MembersTable.empty(connection)
+            try leaveIdentityToTwin()
+            guard let site = try Bookkeeping.readMeta(connection, "site"),
+                let generation = try Bookkeeping.readMeta(connection, "generation")
+            else {
+                throw .corrupt(message: "\(connection.name): the database has lost its identity (a row of __patina_meta is missing)")
+            }
+            let facts = try versionFacts(site: site, generation: generation)
+            let plan = if let reservation { VersionPlan(facts, found: reservation.found) } else { VersionPlan(unreserved: facts) }
+            let loss = LostLog.find(
+                connection, facts.actor, generation: isOurs ? generation : nil, isRestored: facts.isRestored, reservation?.found?.record)
+            let reserved = plan.floor + VersionReservation.block
+            try reservation?.write(VersionReservation(actor: facts.actor, generation: plan.generation, versions: reserved))
+            try Bookkeeping.writeMeta(connection, "generation", Int64(plan.generation))
+            if !options.simulated { try DerivedStamp.advance(connection, facts.actor, from: facts.generation, to: plan.generation) }
+            try ChangeHistory.go(on: connection, from: generation, to: plan.generation)
+            if facts.isRestored { try Bookkeeping.writeMeta(connection, Bookkeeping.restoredKey, 0) }
+            let homes = try noteHome(floor: plan.floor)
+            try connection.execute("COMMIT")
+            try connection.execute("PRAGMA synchronous = \(options.synchronous.rawValue)")
+            let sites = SiteTable()
+            try sites.reload(connection)
+            guard site >= 0, site < Int64(sites.count) else {
+                throw .corrupt(message: "\(connection.name): the database's own actor is not among its sites")
+            }
+            return Identity(
+                sites: sites, site: Int(site), plan: plan, reserved: reserved, homes: homes,
+                former: try Twin.former(connection, sites), loss: loss)
+        } catch {
+            connection.rollBack()
+            throw error
+        }
+    }
+
+    /// What is known of the tables. In a copy of a template whose schema did not change they need not be examined.
+    func openCatalog(isEmpty: Bool) throws(StoreError) -> Catalog {
+        guard let template = options.template else { return try Catalog.load(from: connection) }
+        if !isEmpty, try connection.integer("PRAGMA schema_version") != template.schemaVersion { return try Catalog.load(from: connection) }
+        return try Catalog(template, connection, isEmpty: isEmpty)
+    }
+
+    private func versionFacts(site: Int64, generation: Int64) throws(StoreError) -> VersionPlan.Facts {
+        let sites = SiteTable()
+        try sites.reload(connection)
+        guard site >= 0, site < Int64(sites.count), generation >= 0 else {
+            throw .corrupt(message: "\(connection.name): the database's own actor is not among its sites")
+        }
+        let own = Int(site)
+        let isRestored = try Bookkeeping.readMeta(connection, Bookkeeping.restoredKey) ?? 0
+        return VersionPlan.Facts(
+            actor: sites.actors[own], generation: UInt64(generation), head: try Bookkeeping.readHead(connection, site: own),
+            newest: try Bookkeeping.readNewestTimestamp(connection, site: own)?.unixNanoseconds, isRestored: isRestored != 0,
+            wall: options.wallClock())
+    }
+
+    private func create() throws(StoreError) {
+        for table in Bookkeeping.tables + SchemaBookkeeping.tables + HeldTables.definitions() { try connection.execute(table) }
+        let names = try connection.prepareUncached(
+            "SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE '~_~_patina~_%' ESCAPE '~'")
+        var own: [String] = []
+        while try names.step() { own.append(names.text(0)) }
+        for name in own { try connection.makeGuards(name) }
+        try Bookkeeping.writeMeta(connection, "format", DatabaseFormat.current)
+        try Bookkeeping.writeMeta(connection, "generation", 0)
+        let identity = if let given = options.identity { given } else { try Self.freshIdentity() }
+        let sites = SiteTable()
+        let site = try sites.makeOrdinal(of: identity, connection)
+        try Bookkeeping.writeMeta(connection, "site", Int64(site))
+        try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(site, 0))
+    }
+
+    /// A version 4 UUID from the system's randomness.
+    static func freshIdentity() throws(StoreError) -> ActorID {
+        var words: (high: UInt64, low: UInt64) = (0, 0)
+        let size = MemoryLayout.size(ofValue: words)
+        guard withUnsafeMutableBytes(of: &words, { getentropy($0.baseAddress, size) }) == 0 else {
+            throw .sqlite(code: SQLITE_IOERR, message: "the system gives no random bytes for the database's identity", sql: nil)
+        }
+        let high = (words.high & 0xFFFF_FFFF_FFFF_0FFF) | 0x0000_0000_0000_4000
+        return ActorID(high: high, low: (words.low & 0x3FFF_FFFF_FFFF_FFFF) | 0x8000_0000_0000_0000)
+    }
+}

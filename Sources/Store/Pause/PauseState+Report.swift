@@ -1,0 +1,46 @@
+import PatinaProtocol
+
+extension PauseState {
+    /// See `Store.tableSpreads`.
+    mutating func tableSpreads(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (tables: [TableSpread], waitingVersions: Int) {
+        var spreads = SortedDictionary<String, TableSpread>()
+        for table in catalog.tables where table.name != PauseSwitches.table { spreads[folded(table.name)] = TableSpread(name: table.name) }
+        let states = resumed.map { ($0, TableSpread.State.resuming) } + thrown.map { ($0.table, .paused($0)) }
+        for (table, state) in states {
+            spreads[table] = TableSpread(name: spreads[table]?.name ?? table, state: state, isOverflown: refused[table] != nil)
+        }
+        var total = 0
+        for version in states.isEmpty ? [] : try tablesOfWaitingVersions(connection) {
+            let held = version.tables.filter { (spreads[$0]?.state ?? .flowing) != .flowing }
+            for table in held {
+                spreads[table]?.waitingVersions += 1
+                spreads[table]?.waitingBytes += version.bytes
+            }
+            if !held.isEmpty { total += 1 }
+        }
+        return (spreads.values, total)
+    }
+
+    private mutating func tablesOfWaitingVersions(_ connection: Connection) throws(StoreError) -> [(bytes: Int, tables: [String])] {
+        let statement = try connection.statement("SELECT site, version, bytes FROM __patina_waiting")
+        defer { statement.reset() }
+        let chunks = try connection.statement("SELECT body FROM __patina_chunks WHERE site = ?1 AND version = ?2")
+        var found: [(id: Int64, version: (bytes: Int, tables: [String]))] = []
+        while try statement.step() {
+            let id = Bookkeeping.versionID(Int(statement.integer(0)), statement.unsigned(1))
+            let bytes = Int(statement.integer(2))
+            if let known = counted[id], known.bytes == bytes {
+                found.append((id, known))
+                continue
+            }
+            try chunks.bind(1, statement.integer(0))
+            try chunks.bind(2, statement.integer(1))
+            defer { chunks.reset() }
+            var tables = Set<String>()
+            while try chunks.step() { tables.formUnion(PauseMark.tableNames(in: chunks.blob(0))) }
+            found.append((id, (bytes, tables.sorted())))
+        }
+        counted = Dictionary(found.map { ($0.id, $0.version) }, uniquingKeysWith: { first, _ in first })
+        return found.map(\.version)
+    }
+}

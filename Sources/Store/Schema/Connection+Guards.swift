@@ -1,0 +1,72 @@
+import PatinaProtocol
+
+/// What a guard keeps other programs from.
+enum GuardedEvent: String, CaseIterable {
+    case insert, update, delete
+
+    func guardName(of table: String) -> String { "\(table)\(Table.guardInfix)_\(rawValue)" }
+}
+
+extension Connection {
+    /// The guards make a program that is not us fail while it compiles a statement that would write: it does not know their function.
+    func makeGuards(_ table: String) throws(StoreError) {
+        guard makesGuards else { return }
+        guard unguarded == nil else {
+            unguarded?.append(table)
+            return
+        }
+        for event in GuardedEvent.allCases { try execute(Self.guardText(event, table)) }
+    }
+
+    /// The triggers that other programs have created on a table.
+    func foreignTriggers(on table: String) throws(StoreError) -> [(name: String, sql: String)] {
+        let rows = try prepareUncached(
+            """
+            SELECT name, sql FROM sqlite_schema
+            WHERE type = 'trigger' AND tbl_name = ?1 COLLATE NOCASE AND instr(name, '\(Table.reservedInfix)') = 0 ORDER BY rowid
+            """)
+        try rows.bind(1, text: table)
+        var triggers: [(name: String, sql: String)] = []
+        while try rows.step() { triggers.append((rows.text(0), rows.text(1))) }
+        return triggers
+    }
+
+    private static func guardText(_ event: GuardedEvent, _ table: String) -> String {
+        """
+        CREATE TRIGGER \(quoted(event.guardName(of: table))) BEFORE \(event.rawValue.uppercased()) ON \(quoted(table))
+        WHEN \(guardFunction)() BEGIN SELECT 1; END
+        """
+    }
+
+    /// Makes the guards of all tables of `body` when it is done, within the open transaction.
+    ///
+    /// Each CREATE looks through the whole schema, where the guards are most of it: one by one, their cost grows with the square of the
+    /// number of tables. So they are written into the schema as SQLite would, as for `redefine`.
+    func guardingLater(_ body: () throws(StoreError) -> Void) throws(StoreError) {
+        unguarded = []
+        defer { unguarded = nil }
+        try body()
+        guard let tables = unguarded, !tables.isEmpty else { return }
+        try editSchema { () throws(StoreError) in
+            let insert = try prepareUncached(
+                "INSERT INTO sqlite_schema (type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)")
+            for table in tables {
+                for event in GuardedEvent.allCases {
+                    try insert.bind(1, text: event.guardName(of: table))
+                    try insert.bind(2, text: table)
+                    try insert.bind(3, text: Self.guardText(event, table))
+                    try insert.run()
+                }
+            }
+        }
+    }
+}
+
+extension Connection {
+    /// What a table is called now that another program has renamed: its guards went along, under their old names. Nil when it is gone.
+    func presentName(of table: String) throws(StoreError) -> String? {
+        let statement = try prepareUncached("SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger' AND name = ?1")
+        try statement.bind(1, text: GuardedEvent.insert.guardName(of: table))
+        return try statement.step() ? statement.text(0) : nil
+    }
+}

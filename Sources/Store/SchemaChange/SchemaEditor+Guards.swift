@@ -1,0 +1,90 @@
+import CSQLite
+import PatinaProtocol
+
+/// What a replicated table has beside itself: clock records, tombstones, and guards against writers that are not us.
+extension SchemaEditor {
+    /// Makes all of it, and registers the table.
+    func makeReplicated(_ shape: TableShape) throws(StoreError) {
+        let clock = quoted(Table.clockTable(of: shape.name))
+        if shape.keying == .packedKey {
+            try connection.execute("CREATE TABLE \(clock) (key BLOB NOT NULL PRIMARY KEY, clock BLOB NOT NULL) WITHOUT ROWID")
+        } else {
+            try connection.execute("CREATE TABLE \(clock) (key INTEGER PRIMARY KEY, clock BLOB NOT NULL)")
+        }
+        try connection.execute(
+            """
+            CREATE TABLE \(quoted(Table.tombstoneTable(of: shape.name))) (key BLOB NOT NULL PRIMARY KEY, length INTEGER NOT NULL,
+                site INTEGER NOT NULL, version INTEGER NOT NULL, sequence INTEGER NOT NULL) WITHOUT ROWID
+            """)
+        for table in [shape.name, Table.clockTable(of: shape.name), Table.tombstoneTable(of: shape.name)] {
+            try connection.makeGuards(table)
+        }
+        let insert = try connection.statement("INSERT INTO __patina_tables (name, keying) VALUES (?1, ?2)")
+        try insert.bind(1, text: shape.name)
+        try insert.bind(2, Int64(shape.keying.rawValue))
+        try insert.run()
+        let id = sqlite3_last_insert_rowid(connection.handle)
+        try SchemaBookkeeping.revive(connection, DroppedName(table: shape.name))
+        try registerColumns(shape, table: id)
+    }
+
+    /// Gives numbers to new columns and retires those that are gone.
+    func registerColumns(_ shape: TableShape, table id: Int64) throws(StoreError) {
+        let names = shape.replicatedColumns.map(\.name)
+        try SchemaBookkeeping.registerColumns(connection, table: id, names)
+        for name in names { try SchemaBookkeeping.revive(connection, DroppedName(table: shape.name, column: name)) }
+        if shape.isKeyBehindVirtual { try UnsentRows.areNone(in: id, connection) }
+    }
+
+    /// Makes the guards of tables that lack them, or have those of an earlier build: an index, which kept other programs from checking and
+    /// copying the database too.
+    func restoreGuards(_ owner: some TransactionOwner) throws(StoreError) {
+        guard replica.options.guardsTables else { return }
+        let listed = try connection.prepareUncached(
+            "SELECT type, name, tbl_name FROM sqlite_schema WHERE type = 'table' OR instr(name, '\(Table.guardInfix)') > 0 ORDER BY name")
+        var (tables, guards): ([String], [String: Int]) = ([], [:])
+        while try listed.step() {
+            if listed.text(0) == "table" {
+                tables.append(listed.text(1))
+            } else {
+                guards[listed.text(2), default: 0] += listed.text(0) == "index" ? 9 : 1
+            }
+        }
+        let unguarded = tables.filter { name in
+            let isOurs = name.contains(Table.reservedInfix) && !name.hasPrefix(Table.discardedPrefix)
+            return (isOurs || catalog.table(named: name) != nil) && guards[name] != GuardedEvent.allCases.count
+        }
+        guard !unguarded.isEmpty else { return }
+        try owner.write(changesMemory: true) { () throws(StoreError) in
+            try connection.guardingLater { () throws(StoreError) in
+                for table in unguarded {
+                    try dropGuards(table)
+                    try connection.makeGuards(table)
+                }
+            }
+            try replica.reloadCatalog()
+        }
+    }
+
+    func dropGuards(_ table: String) throws(StoreError) {
+        try connection.execute("DROP INDEX IF EXISTS \(quoted(table + Table.guardInfix))")
+        for event in GuardedEvent.allCases { try connection.execute("DROP TRIGGER IF EXISTS \(quoted(event.guardName(of: table)))") }
+    }
+
+    func makeGuards(_ shape: TableShape) throws(StoreError) { try connection.makeGuards(shape.name) }
+
+    /// A sentence for each trigger that another program has made on a replicated table.
+    func triggersOfOthers() throws(StoreError) -> [String] {
+        guard replica.options.guardsTables else { return [] }
+        let triggers = try connection.prepareUncached(
+            "SELECT name, tbl_name FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0 ORDER BY name")
+        var sentences: [String] = []
+        while try triggers.step() {
+            guard let table = catalog.table(named: triggers.text(1)) else { continue }
+            sentences.append(
+                "the table \(table.name) has the trigger \(triggers.text(0)), which another program has made: it does not run when rows "
+                    + "come from other nodes, so what it writes is not the same everywhere. Drop it with sqlite3, and start again")
+        }
+        return sentences
+    }
+}

@@ -1,0 +1,88 @@
+import PatinaProtocol
+
+/// Replicated tables that another program has renamed or dropped: SQLite lets nobody forbid that.
+extension SchemaEditor {
+    private struct LostTable {
+        var id: Int64
+        var name: String
+        /// What it is called now; nil when it is gone.
+        var present: String?
+    }
+
+    /// Gives tables that the files declare their names back, and lets go of what was known of those that are gone, so that they can be made
+    /// anew. Returns what the owner of the database should know.
+    func recoverLostTables(_ script: SchemaScript, _ owner: some TransactionOwner) throws(StoreError) -> [String] {
+        func isDeclared(_ name: String) -> Bool { script.tables.contains { folded($0.shape.name) == folded(name) } }
+        let lost = try lostTables().filter { isDeclared($0.name) }
+        if lost.isEmpty { return [] }
+        for table in script.tables where lost.contains(where: { folded($0.name) == folded(table.shape.name) }) {
+            let view =
+                "SELECT count(*) FROM sqlite_schema WHERE type = 'view' AND name = "
+                + "\(Value.text(Array(table.shape.name.utf8)).literal) COLLATE NOCASE"
+            guard try connection.integer(view) == 0 else {
+                throw table.error("another program has put a view in the place of table '\(table.shape.name)': drop the view with sqlite3")
+            }
+        }
+        return try owner.write(changesMemory: true) { () throws(StoreError) in
+            try clocks.fold()
+            try ExactValues.unwatch(connection)
+            var notes: [String] = []
+            for table in lost {
+                if let present = table.present, !isDeclared(present) {
+                    try connection.execute("ALTER TABLE \(quoted(present)) RENAME TO \(quoted(table.name))")
+                    notes.append("another program had renamed the table \(table.name) to \(present): it has its name and its rows again")
+                } else {
+                    try forget(table)
+                    notes.append(
+                        "another program had dropped the table \(table.name): it is made anew, and what other nodes have of it comes back "
+                            + "with the next audits")
+                }
+            }
+            try replica.reloadCatalog()
+            return notes
+        }
+    }
+
+    /// Lets go of what was known of a table of Patina's own, if it is gone. Within a transaction.
+    func forgetIfLost(_ name: String) throws(StoreError) {
+        for table in try lostTables() where table.name == name { try forget(table) }
+    }
+
+    private func lostTables() throws(StoreError) -> [LostTable] {
+        let statement = try connection.prepareUncached(
+            """
+            SELECT id, name FROM __patina_tables
+            WHERE name IS NOT NULL AND name COLLATE NOCASE NOT IN (SELECT name FROM sqlite_schema WHERE type = 'table') ORDER BY id
+            """)
+        var tables: [LostTable] = []
+        while try statement.step() {
+            let name = statement.text(1)
+            tables.append(LostTable(id: statement.integer(0), name: name, present: try connection.presentName(of: name)))
+        }
+        return tables
+    }
+
+    /// As if the table had been dropped by a schema file, but for the changes of peers that have waited for it since: these are wanted.
+    private func forget(_ table: LostTable) throws(StoreError) {
+        let columns = try SchemaBookkeeping.readColumns(connection, table: table.id)
+        try dropGuards(table.name)
+        for part in [Table.clockTable(of: table.name), Table.tombstoneTable(of: table.name)] {
+            let isThere = "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = \(Value.text(Array(part.utf8)).literal)"
+            guard try connection.integer(isThere) > 0 else { continue }
+            try dropGuards(part)
+            _ = try putAside(part)
+        }
+        try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(table.id)")
+        // Nobody wanted it dropped: audits may bring it back, and what peers write to it is wanted.
+        let dropped = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: table.name), active: false)
+        for (site, actor) in replica.sites.actors.enumerated() {
+            for range in replica.ledger[actor]?.complete.ranges ?? [] {
+                try SchemaBookkeeping.addThin(
+                    connection, dropped: dropped, site: site, range, table: SchemaBookkeeping.lackingByAccident(table.id))
+            }
+        }
+        for case let name? in columns {
+            _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: table.name, column: name), active: false)
+        }
+    }
+}

@@ -1,0 +1,166 @@
+import CSQLite
+import PatinaProtocol
+
+/// Changes replicated tables together with their clock tables, guards and bookkeeping, inside the open transaction.
+///
+/// A dropped table is only renamed to a reserved name, which takes constant time. `SchemaCleanup` deletes its rows later in short steps.
+struct SchemaEditor {
+    let replica: ReplicaState
+
+    var connection: Connection { replica.connection }
+    var catalog: Catalog { replica.catalog }
+    var clocks: ClockTables { replica.clocks }
+
+    init(_ replica: ReplicaState) { self.replica = replica }
+
+    func dropTable(_ name: String, _ report: inout SchemaReport) throws(StoreError) {
+        let id = try tableID(name)
+        for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { try dropGuards(part) }
+        for part in [name, Table.clockTable(of: name), Table.tombstoneTable(of: name)] { _ = try putAside(part) }
+        // Its number stays, so that key lists can still be read.
+        try connection.execute("UPDATE __patina_tables SET name = NULL WHERE id = \(id)")
+        // What waits for it is not for a table that gets its name next.
+        try connection.execute(
+            "DELETE FROM __patina_held_rows WHERE table_name = \(Value.text(Array(name.utf8)).literal) COLLATE NOCASE")
+        try noteDropped(DroppedName(table: name), table: id)
+        // Should the table come back without some of its columns, peers may still send what they held.
+        for column in catalog.table(named: name)?.columns ?? [] {
+            _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: name, column: column.name))
+        }
+        report.droppedTables.append(name)
+    }
+
+    func tableID(_ name: String) throws(StoreError) -> Int64 {
+        guard let table = catalog.table(named: name) else { preconditionFailure("only replicated tables are changed") }
+        return table.id
+    }
+
+    /// That of the next job of `upkeep`: no name has it yet.
+    func nextCleanupNumber() throws(StoreError) -> Int64 {
+        try connection.integer("SELECT coalesce(max(seq), 0) + 1 FROM sqlite_sequence WHERE name = '__patina_cleanup'")
+    }
+
+    /// Renames a table to a name of ours and has `upkeep` clear it away. Drops its indexes and the triggers of other programs. Returns the
+    /// new name.
+    func putAside(_ name: String) throws(StoreError) -> String {
+        if let shape = try connection.shape(of: name) {
+            for index in shape.createdIndexes { try connection.execute("DROP INDEX \(quoted(index.name))") }
+            // They would fire when the table is emptied.
+            for trigger in shape.triggers { try connection.execute("DROP TRIGGER \(quoted(trigger))") }
+            // A CHECK may name its table, and the legacy rename does not rewrite it.
+            var editor = TableEditor(Array(shape.sql.utf8))
+            for clause in editor.syntax.definitions.flatMap(\.clauses) where clause.kind == .check {
+                editor.replace(clause.keyword.lowerBound..<clause.range.upperBound, by: "CHECK (1)")
+            }
+            if !editor.isUnchanged { try redefine(shape.name, String(decoding: editor.result(), as: UTF8.self)) }
+        }
+        let aside = "\(Table.discardedPrefix)\(try nextCleanupNumber())"
+        // Views of other programs are not to follow the table to its new name.
+        try connection.execute("PRAGMA legacy_alter_table = ON")
+        defer { try? connection.execute("PRAGMA legacy_alter_table = OFF") }
+        try connection.execute("ALTER TABLE \(quoted(name)) RENAME TO \(quoted(aside))")
+        try SchemaBookkeeping.addCleanup(connection, kind: .emptyTable, name: aside)
+        return aside
+    }
+
+    /// From now on changes of peers for it are left out, and every version that is here may lack cells of it.
+    func noteDropped(_ name: DroppedName, table: Int64) throws(StoreError) {
+        let dropped = try SchemaBookkeeping.noteDropped(connection, name)
+        for (site, actor) in replica.sites.actors.enumerated() {
+            for range in replica.ledger[actor]?.complete.ranges ?? [] {
+                try SchemaBookkeeping.addThin(connection, dropped: dropped, site: site, range, table: table)
+            }
+        }
+    }
+
+    /// Rows without a cell of a column hold its default, on every node, whenever it got the column: so also after the default changed.
+    /// Returns how many values it wrote.
+    ///
+    /// - Parameter condition: SQL that a row has to satisfy as well.
+    @discardableResult
+    func applyDefaults(of names: [String], _ shape: TableShape, where condition: String = "1") throws(StoreError) -> Int {
+        // The catalog as it was tells which numbers the columns have in the records.
+        guard let before = catalog.table(named: shape.name) else { preconditionFailure("only replicated tables are changed") }
+        let defaults = DefaultValues()
+        var count = 0
+        for name in names {
+            guard let column = shape.column(named: name), let number = before.columnNumbers[name] else { continue }
+            let value = try defaults.value(of: column, in: shape).value
+            if value == .null, column.isNotNull { continue }
+            let keys = shape.keyColumns.map(\.name)
+            let rowid = shape.keying == .rowidAlias ? quoted(keys[0]) : shape.rowidName ?? ""
+            let row =
+                shape.keying == .packedKey
+                ? keys.enumerated().map { "\(quoted($1)) = ?\($0 + 2)" }.joined(separator: " AND ") : "\(rowid) = ?2"
+            // As in a merge, a CHECK does not apply.
+            let update = try connection.prepareForMerge(
+                "UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row) AND \(condition)")
+            let records = try connection.prepareUncached("SELECT key, clock FROM \(quoted(Table.clockTable(of: shape.name)))")
+            while try records.step() {
+                let clock = try clocks.decode(records.blob(1)[...], before).clock
+                if clock.position(of: number).isPresent { continue }
+                try update.bind(1, value)
+                if shape.keying == .packedKey {
+                    let key: [Value]
+                    do { key = try PackedKey.decode(records.blob(0)) } catch {
+                        throw .corrupt(message: "a clock record of table \(shape.name) has a damaged key: \(error.reason)")
+                    }
+                    for (offset, value) in key.enumerated() { try update.bind(Int32(offset + 2), value) }
+                } else {
+                    try update.bind(2, records.integer(0))
+                }
+                try update.run()
+                count += Int(sqlite3_changes(connection.handle))
+            }
+        }
+        return count
+    }
+
+    /// Creates or alters one table, and its indexes.
+    func apply(_ plan: SchemaPlan.TablePlan, _ script: SchemaScript, _ report: inout SchemaReport) throws(StoreError) {
+        let shape = plan.table.shape
+        for index in plan.droppedIndexes {
+            try connection.execute("DROP INDEX IF EXISTS \(quoted(index.name))")
+            report.droppedIndexes.append(index.name)
+        }
+        var created = plan.createdIndexes
+        if let change = plan.change {
+            if !change.isEmpty || plan.movesRowByRow { created = try alter(plan, change, script, &report) }
+        } else {
+            try run(shape.sql, at: (plan.table.file, plan.table.line))
+            report.createdTables.append(shape.name)
+        }
+        if plan.isAdopted { report.adoptedTables.append(shape.name) }
+        if plan.isAdopted || plan.change == nil { try makeReplicated(shape) }
+        try make(created, of: plan.table, script)
+        report.createdIndexes += plan.createdIndexes.map(\.name)
+    }
+
+    func make(_ indexes: [IndexShape], of table: SchemaScript.Declaration, _ script: SchemaScript) throws(StoreError) {
+        for index in indexes { try run(index.sql ?? "", at: script.indexPlaces[index.name] ?? (table.file, table.line)) }
+    }
+
+    /// Runs a statement of a schema file. What SQLite has against it is an error of that place.
+    func run(_ sql: String, at place: (file: String, line: Int)) throws(StoreError) {
+        do throws(StoreError) {
+            try connection.execute(sql)
+        } catch {
+            guard error.isRefusedValue else { throw error }
+            throw .schema(file: place.file, line: place.line, message: error.description)
+        }
+    }
+
+    /// Creates the replicated table that holds the pauses, unless it exists.
+    func makePauseTable(_ owner: some TransactionOwner) throws(StoreError) {
+        guard !catalog.hasPauses else { return }
+        try owner.write(changesMemory: true) { () throws(StoreError) in
+            try clocks.fold()
+            try ExactValues.unwatch(connection)
+            try forgetIfLost(PauseSwitches.table)
+            try connection.execute(PauseSwitches.definition)
+            guard let shape = try connection.shape(of: PauseSwitches.table) else { preconditionFailure("the table was made just now") }
+            try makeReplicated(shape)
+            try replica.reloadCatalog()
+        }
+    }
+}

@@ -1,0 +1,376 @@
+import PatinaProtocol
+
+/// Writes the records of a copy into their tables, within the open transaction, with the numbers that sites, tables and columns have
+/// here. The copy is a stranger's word: every record is read, and none is stored that the store would take for damage later.
+struct CopyInstaller {
+    private struct Target {
+        var table: Table
+        /// For each of the giver's numbers of columns the one here; -1 for one that it has dropped.
+        let recordNumbers: [Int]
+        /// Of a row: rowid, where it is not the key; key; values in the giver's order.
+        let names: [String]
+
+        /// The first failure ends the whole transaction. With ABORT, SQLite would keep a journal to take back the rows before it.
+        func insert(rows: Int) -> String {
+            let row = "(\(names.map { _ in "?" }.joined(separator: ", ")))"
+            return "INSERT OR FAIL INTO \(quoted(table.name)) (\(names.map(quoted).joined(separator: ", "))) "
+                + "VALUES \(repeatElement(row, count: rows).joined(separator: ", "))"
+        }
+    }
+
+    /// The statements of the table whose rows come at present.
+    private struct Inserts {
+        let table: Table
+        let one: PreparedStatement
+        let many: PreparedStatement
+        /// Rows that `many` takes.
+        let rows: Int
+    }
+
+    /// Rows in one statement at most, and their parameters: starting it and finding the end of the table costs more than a row does.
+    private static let rowsTogether = 32
+    private static let parametersTogether = 512
+    /// The first block of a table that is worth compiling such a statement.
+    private static let manyRowsBytes = 16 << 10
+
+    private let replica: ReplicaState
+    private let head: CopyHead
+    private let spool: CopySpool
+    /// By the giver's site numbers, by the places of tables in the head, and by the giver's ids of tables.
+    private(set) var sites: [Int] = []
+    private var targets: [Target] = []
+    private var tablesByID: [Int64: Table] = [:]
+    private var inserts: Inserts?
+    private var record: [UInt8] = []
+    private var newest: UInt64 = 0
+    private var hasHashedKeys = false
+
+    /// - Parameters:
+    ///   - spool: of blocks behind the head.
+    ///   - known: `sites` of an earlier one.
+    init(_ head: CopyHead, _ spool: CopySpool, sites known: [Int]? = nil, into replica: ReplicaState) throws(StoreError) {
+        (self.replica, self.head, self.spool, sites) = (replica, head, spool, known ?? [])
+        for (actor, complete) in head.sites.dropFirst(sites.count) {
+            guard complete.max ?? 0 <= replica.numbers.accepted(of: actor) else { throw .damagedCopy("it has versions over the limit") }
+            sites.append(try replica.sites.makeOrdinal(of: actor, replica.connection))
+        }
+        for given in head.tables {
+            guard let table = replica.catalog.table(named: given.name), tablesByID.updateValue(table, forKey: given.id) == nil else {
+                throw .damagedCopy("it has a table \(given.name) that its shape has not")
+            }
+            let names = given.columns.filter { !$0.isEmpty }
+            let columns = names.compactMap { table.columnNumbers[$0] }
+            guard columns.count == names.count, columns.sorted().elementsEqual(table.columns.indices) else {
+                throw .damagedCopy("its table \(table.name) has other columns than its shape")
+            }
+            let numbers = given.columns.map { name in
+                name.isEmpty ? -1 : table.columnNumbers[name].map { table.recordNumbers?[$0] ?? $0 } ?? -1
+            }
+            let all =
+                (table.keying == .rowid ? [table.rowidName] : []) + table.keyColumns.map(\.name) + columns.map { table.columns[$0].name }
+            targets.append(Target(table: table, recordNumbers: numbers, names: all))
+        }
+        let named = Set(targets.map(\.table.id))
+        guard named.count == targets.count, replica.catalog.tables.allSatisfy({ named.contains($0.id) || $0.name == PauseSwitches.table })
+        else { throw .damagedCopy("it has other tables than its shape") }
+    }
+
+    /// Calls `body` until it has read all records of a block.
+    private static func forEachRecord(
+        of block: [UInt8], from first: Int = 1, _ body: (inout RecordReader) throws -> Void
+    ) throws(StoreError) {
+        do {
+            try block.withUnsafeBytes { bytes in
+                var reader = RecordReader(UnsafeRawBufferPointer(rebasing: bytes[first...]))
+                while !reader.isAtEnd { try body(&reader) }
+            }
+        } catch let error as StoreError {
+            throw error
+        } catch {
+            throw .damagedCopy("\(error)")
+        }
+    }
+
+    // MARK: Versions
+
+    /// By the sites here: the versions for which the copy stands.
+    ///
+    /// A twin of this database may have given our numbers to other writes. So an own version of which something is left here counts only
+    /// if the copy has the same one; where the copy has nothing of it, it is merged once more, and loses if it was overwritten.
+    func versionsToTake() throws(StoreError) -> [IntervalSet] {
+        var given = [IntervalSet](repeating: IntervalSet(), count: replica.sites.count)
+        for (site, entry) in zip(sites, head.sites) { given[site] = entry.complete }
+        let own = replica.ownSite
+        guard !given[own].isEmpty else { return given }
+        var (same, place) = (IntervalSet(), CopySpool.Place())
+        while case (.versions, let block) = try spool.block(at: &place) {
+            try Self.forEachRecord(of: block) { reader in
+                let (theirs, _) = try readVersion(&reader)
+                guard theirs.site == own,
+                    let ours = try Bookkeeping.readVersion(replica.connection, site: own, theirs.version, actor: replica.actor)
+                else { return }
+                guard ours.timestamp == theirs.timestamp, ours.lastSequence == theirs.lastSequence else {
+                    throw StoreError.noCopy("version \(ours.version) of this node is another one in the copy")
+                }
+                same.insert(ours.version)
+            }
+        }
+        let rows = try replica.connection.prepareUncached("SELECT id FROM __patina_versions WHERE id BETWEEN ?1 AND ?2 ORDER BY id")
+        try rows.bind(1, Bookkeeping.versionID(own, 1))
+        try rows.bind(2, Bookkeeping.versionID(own, Bookkeeping.lastVersion))
+        var left = IntervalSet()
+        while try rows.step() { left.insert(Bookkeeping.version(ofID: rows.integer(0))) }
+        given[own].remove(left.subtracting(same))
+        return given
+    }
+
+    /// The site here of a version that the copy must have complete.
+    private func site(_ site: UInt64, of version: UInt64) throws(MalformedInput) -> Int {
+        guard site < UInt64(sites.count), head.sites[Int(site)].complete.contains(version) else {
+            throw MalformedInput("it names version \(version) of site \(site), which it has not")
+        }
+        return sites[Int(site)]
+    }
+
+    private func readID(_ reader: inout RecordReader) throws(MalformedInput) -> (site: Int, version: UInt64) {
+        let id = try reader.readVarint()
+        let version = id & Bookkeeping.lastVersion
+        return (try site(id >> Bookkeeping.versionBits, of: version), version)
+    }
+
+    private func readVersion(_ reader: inout RecordReader) throws(MalformedInput) -> (StoredVersion, keys: UnsafeRawBufferPointer) {
+        let (site, version) = try readID(&reader)
+        let stored = StoredVersion(
+            actor: replica.sites.actors[site], site: site, version: version, timestamp: HybridTimestamp(ntp64: try reader.readVarint()),
+            lastSequence: try reader.readCounter(), keys: [])
+        return (stored, try reader.readBytes())
+    }
+
+    private mutating func writeVersion(_ reader: inout RecordReader) throws {
+        let (stored, keys) = try readVersion(&reader)
+        newest = max(newest, stored.timestamp.ntp64)
+        let list = keys.first == 0 ? KeyPages.head(try KeyPages.tables(ofHead: Array(keys)).map { try table($0).id }) : try keyList(keys)
+        try Bookkeeping.insertVersion(
+            replica.connection, site: stored.site, version: stored.version, timestamp: stored.timestamp, lastSequence: stored.lastSequence,
+            keys: list)
+    }
+
+    private func writePage(_ reader: inout RecordReader) throws {
+        let ((site, version), first) = (try readID(&reader), try reader.readCounter())
+        guard let stored = try Bookkeeping.readVersion(replica.connection, site: site, version, actor: replica.sites.actors[site]),
+            KeyPages.isHead(stored.keys), first <= stored.lastSequence
+        else { throw MalformedInput("a page of keys belongs to no version") }
+        try KeyPages.insert(replica.connection, id: Bookkeeping.versionID(site, version), first: first, keys: try keyList(reader.readBytes()))
+    }
+
+    private func table(_ id: Int64) throws(MalformedInput) -> Table {
+        guard let table = tablesByID[id] else { throw MalformedInput("a key list names the unknown table \(id)") }
+        return table
+    }
+
+    /// The same list with the ids that its tables have here.
+    private func keyList(_ bytes: UnsafeRawBufferPointer) throws(MalformedInput) -> [UInt8] {
+        var (reader, list) = (RecordReader(bytes), [UInt8]())
+        list.reserveCapacity(bytes.count + 2)
+        while !reader.isAtEnd {
+            let table = try table(Int64(bitPattern: try reader.readVarint()))
+            appendVarint(UInt64(table.id), to: &list)
+            // Live rows, then deleted ones.
+            for areDeleted in [false, true] {
+                let count = try reader.readVarint()
+                appendVarint(count, to: &list)
+                for _ in 0..<count {
+                    guard areDeleted || table.keying == .packedKey else {
+                        appendVarint(try reader.readVarint(), to: &list)
+                        continue
+                    }
+                    let key = try Self.readKey(&reader, of: table, isDeleted: areDeleted)
+                    appendVarint(UInt64(key.count), to: &list)
+                    list.append(contentsOf: key)
+                }
+            }
+        }
+        return list
+    }
+
+    private static func readKey(
+        _ reader: inout RecordReader, of table: Table, isDeleted: Bool
+    ) throws(MalformedInput) -> UnsafeRawBufferPointer {
+        let key = try reader.readBytes()
+        if table.isPlainKey(key) || (isDeleted && HashedKey.isOne(Array(key))) { return key }
+        if let misfit = KeyFit.misfit(try PackedKey.decode(Array(key)), in: table) {
+            throw MalformedInput("table \(table.name): \(misfit)")
+        }
+        return key
+    }
+
+    // MARK: All blocks
+
+    mutating func run() throws(StoreError) {
+        var (place, hasLeftVersions) = (CopySpool.Place(), false)
+        while true {
+            let (kind, block) = try spool.block(at: &place)
+            // Those behind others were not looked at by `versionsToTake`.
+            guard kind != .head, kind != .versions || !hasLeftVersions else { throw .damagedCopy("a block is out of place") }
+            hasLeftVersions = kind != .versions
+            switch kind {
+            case .versions: try Self.forEachRecord(of: block) { try writeVersion(&$0) }
+            case .pages: try Self.forEachRecord(of: block) { try writePage(&$0) }
+            case .rows, .tombstones:
+                let (index, first) = try head.table(of: block)
+                let target = targets[index]
+                if kind == .rows {
+                    try writeRows(block, from: first, target)
+                } else {
+                    try Self.forEachRecord(of: block, from: first) { try writeTombstone(&$0, target.table) }
+                }
+            case .head, .end: return try finish()
+            }
+        }
+    }
+
+    private func finish() throws(StoreError) {
+        for (given, target) in zip(head.tables, targets) where given.collected.length > 0 {
+            let (table, connection) = (target.table, replica.connection)
+            try Bookkeeping.writeMeta(connection, CollectedTombstones.key(table, "length"), Int64(given.collected.length))
+            try Bookkeeping.writeMeta(connection, CollectedTombstones.key(table, "newest"), given.collected.newest)
+            table.collected = nil
+        }
+        // The giver has looked for their rows already. Keys that come later have to be compared, those that are merged again first.
+        if hasHashedKeys {
+            try Bookkeeping.writeMeta(replica.connection, HashedKey.metaKey, 1)
+            replica.catalog.mayHaveHashedKeys = true
+        }
+        if newest > 0 { replica.clock.observe(HybridTimestamp(ntp64: newest), wall: replica.options.wallClock()) }
+    }
+
+    // MARK: Rows
+
+    /// The table here for a place in the head.
+    func table(at place: Int) -> Table { targets[place].table }
+
+    /// Writes blocks of rows to the one that stands in for their table.
+    mutating func write(rows blocks: [[UInt8]], to stage: StagedTable) throws(StoreError) {
+        let table = Table(stage.description, mayHaveTombstones: false, connection: replica.connection)
+        for block in blocks {
+            let (place, first) = try head.table(of: block)
+            targets[place].table = table
+            try writeRows(block, from: first, targets[place])
+        }
+    }
+
+    private mutating func statements(of target: Target, blockBytes: Int) throws(StoreError) -> Inserts {
+        if let inserts, inserts.table === target.table { return inserts }
+        let rows = blockBytes < Self.manyRowsBytes ? 1 : max(1, min(Self.rowsTogether, Self.parametersTogether / target.names.count))
+        let one = try replica.connection.prepareForMerge(target.insert(rows: 1))
+        let many = rows == 1 ? one : try replica.connection.prepareForMerge(target.insert(rows: rows))
+        let new = Inserts(table: target.table, one: one, many: many, rows: rows)
+        inserts = new
+        return new
+    }
+
+    private mutating func writeRows(_ block: [UInt8], from first: Int, _ target: Target) throws(StoreError) {
+        let (table, width) = (target.table, Int32(target.names.count))
+        let inserts = try statements(of: target, blockBytes: block.count)
+        let cells = UnsafeMutableBufferPointer<CellClock>.allocate(capacity: target.recordNumbers.count)
+        defer { cells.deallocate() }
+        var clocks = ClockBatch(replica.clocks)
+        try Self.forEachRecord(of: block, from: first) { reader in
+            var again = reader
+            for index in 0..<Int32(inserts.rows) {
+                guard !reader.isAtEnd else {
+                    // Too few are left. Their clocks are on their way already.
+                    while !again.isAtEnd {
+                        _ = try Self.bind(rowAt: &again, of: table, to: inserts.one, 1..<width + 1)
+                        try inserts.one.run()
+                    }
+                    return
+                }
+                let row = try Self.bind(rowAt: &reader, of: table, to: inserts.many, index * width + 1..<(index + 1) * width + 1)
+                try translate(clock: row.clock, of: row.key, target, cells)
+                try record.withUnsafeBytes { try clocks.put(table, rowid: row.rowid, key: row.key, record: $0, isNew: true) }
+            }
+            try inserts.many.run()
+        }
+        try clocks.finish()
+    }
+
+    /// The rowid is 0 where clocks are found by key.
+    private static func bind(
+        rowAt reader: inout RecordReader, of table: Table, to insert: PreparedStatement, _ parameters: Range<Int32>
+    ) throws -> (rowid: Int64, key: UnsafeRawBufferPointer, clock: UnsafeRawBufferPointer) {
+        var (next, rowid) = (parameters.lowerBound, Int64(0))
+        if table.keying == .rowid {
+            rowid = Int64(bitPattern: try reader.readVarint())
+            try insert.bind(next, rowid)
+            next += 1
+        }
+        let (key, clock) = (try reader.readBytes(), try reader.readBytes())
+        if table.isPlainKey(key) {
+            next = try insert.bindBorrowed(next, plainKey: key)
+            // Behind the number of columns and the type.
+            if table.keying == .rowidAlias { for index in 2..<key.count { rowid = rowid << 8 | Int64(key[index]) } }
+        } else {
+            let values = try PackedKey.decode(Array(key))
+            if let misfit = KeyFit.misfit(values, in: table) { throw MalformedInput("table \(table.name): \(misfit)") }
+            for (offset, value) in values.enumerated() { try insert.bind(next + Int32(offset), value) }
+            next += Int32(values.count)
+            if table.keying == .rowidAlias, case .integer(let number) = values[0] { rowid = number }
+        }
+        for index in next..<parameters.upperBound { try bind(valueAt: &reader, to: insert, index) }
+        return (rowid, key, clock)
+    }
+
+    private static func bind(valueAt reader: inout RecordReader, to insert: PreparedStatement, _ index: Int32) throws {
+        switch ValueCodec.Tag(rawValue: UInt8(clamping: try reader.readVarint())) {
+        case .null: try insert.bind(index, .null)
+        case .integer:
+            let number = try reader.readVarint()
+            try insert.bind(index, Int64(bitPattern: number >> 1) ^ -Int64(bitPattern: number & 1))
+        case .real:
+            let (low, high) = (try reader.readWord(), try reader.readWord())
+            try insert.bind(index, .real(Double(bitPattern: UInt64(high) << 32 | UInt64(low))))
+        case .text: try insert.bindBorrowed(index, text: try reader.readBytes())
+        case .blob: try insert.bindBorrowed(index, blob: try reader.readBytes())
+        case nil: throw MalformedInput("a value of an unknown kind")
+        }
+    }
+
+    /// Leaves in `record` what the giver's record says, with the numbers of this database.
+    private mutating func translate(
+        clock: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, _ target: Target, _ cells: UnsafeMutableBufferPointer<CellClock>
+    ) throws(MalformedInput) {
+        let (given, count) = try ClockRecord.decode(clock, keying: target.table.keying, sites: sites.count, into: cells)
+        if let hash = given.hash, hash != UInt32(truncatingIfNeeded: keyHash(key)) { throw MalformedInput("a clock is of another row") }
+        var sentinel = given.sentinel
+        if let found = sentinel { sentinel?.site = found.isDerived ? sites[found.site] : try site(UInt64(found.site), of: found.version) }
+        var (last, isSorted) = ((site: -1, version: UInt64(0), here: 0), true)
+        for index in 0..<count {
+            let cell = cells[index]
+            if (cell.site, cell.version) != (last.site, last.version) {
+                last = (cell.site, cell.version, try site(UInt64(cell.site), of: cell.version))
+            }
+            let column = target.recordNumbers[cell.column]
+            guard column >= 0 else { throw MalformedInput("a clock has a column that was dropped") }
+            cells[index].site = last.here
+            cells[index].column = column
+            if index > 0, cells[index - 1].column > column { isSorted = false }
+        }
+        if !isSorted {
+            var all = UnsafeMutableBufferPointer(rebasing: cells[..<count])
+            all.sort { $0.column < $1.column }
+        }
+        ClockRecord.encode(causalLength: given.causalLength, sentinel: sentinel, count: count, hash: given.hash, into: &record) {
+            cells[$0]
+        }
+    }
+
+    private mutating func writeTombstone(_ reader: inout RecordReader, _ table: Table) throws {
+        let key = Array(try Self.readKey(&reader, of: table, isDeleted: true))
+        if HashedKey.isOne(key) { hasHashedKeys = true }
+        let (length, given, version) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
+        guard length > 0, length & 1 == 0 else { throw MalformedInput("a tombstone has the causal length \(length)") }
+        let sentinel = SentinelClock(site: try site(given, of: version), version: version, sequence: try reader.readCounter())
+        try replica.clocks.writeTombstone(table, key, 0..<key.count, causalLength: min(length, CellRun.versionLimit), sentinel)
+    }
+}

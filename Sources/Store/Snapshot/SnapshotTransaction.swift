@@ -1,0 +1,139 @@
+import PatinaProtocol
+
+/// Writes a received snapshot into the database: staged rows in short transactions, and the final replacement of all rows in one.
+struct SnapshotTransaction {
+    private let backlog: MergeBacklog
+    private let owner: any TransactionOwner
+
+    var replica: ReplicaState { backlog.replica }
+    private var connection: Connection { replica.connection }
+    private var catalog: Catalog { replica.catalog }
+    private var clocks: ClockTables { replica.clocks }
+
+    init(_ backlog: MergeBacklog, _ owner: any TransactionOwner) {
+        self.backlog = backlog
+        self.owner = owner
+    }
+
+    /// Bound of the page cache, and of a sort, while a copy is written: that is hardly read again.
+    private static let copyCacheKiB: Int64 = 16 << 10
+
+    /// Runs a transaction that writes a copy, or a part of it, in memory that does not grow with that.
+    func writeCopy<Result>(_ head: CopyHead, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+        if head.tables.contains(where: { $0.name == PauseSwitches.table }) { try SchemaEditor(replica).makePauseTable(owner) }
+        let cache = try connection.integer("PRAGMA cache_size")
+        if cache < -Self.copyCacheKiB { try connection.execute("PRAGMA cache_size = -\(Self.copyCacheKiB)") }
+        defer { try? connection.execute("PRAGMA cache_size = \(cache)") }
+        return try owner.write(changesMemory: true) { () throws(StoreError) in
+            guard replica.crashGuard.admit(.snapshot) else { throw .noCopy("installing snapshots is quarantined") }
+            replica.context.setCapturing(false)
+            defer { replica.context.setCapturing(true) }
+            return try body()
+        }
+    }
+
+    /// Throws where replacing the rows would lose something, or do something else besides.
+    func checkFitForCopy() throws(StoreError) {
+        try clocks.checkPlainForCopy()
+        guard replica.crashGuard.policy.takesSnapshots else { throw .noCopy("replicated rows have crashed this agent") }
+        guard !replica.pauses.isPausing else { throw .noCopy("a table is paused") }
+        let listing = try SchemaListing(connection)
+        for table in catalog.tables {
+            guard let shape = try listing.shape(of: table.name), shape.replicatedColumns.count == table.columns.count,
+                shape.triggers.isEmpty
+            else { throw .noCopy("another program has added a column or a trigger to table \(table.name)") }
+            // Should the giver lack such a deletion, nothing here could tell it any more.
+            guard try CollectedTombstones(of: table, connection).length == 0 else {
+                throw .noCopy("deletions of table \(table.name) were forgotten here")
+            }
+        }
+    }
+
+    /// Replaces all rows with the snapshot's, then merges the local versions that the snapshot lacks. It runs inside `writeCopy`.
+    func replaceRows(by copy: TakenCopy, _ head: CopyHead) throws(StoreError) {
+        try checkFitForCopy()
+        guard head.shape == catalog.copyShape else { throw .noCopy("the copy has other tables or columns") }
+        var installer = try CopyInstaller(head, copy.spool, into: replica)
+        let given = try installer.versionsToTake()
+        let kept = try readVersions(notAmong: given)
+        try forgetRows(for: given)
+        if !copy.staged.isEmpty {
+            for table in copy.staged { try table.checkFit(catalog, connection) }
+            try connection.spillingTogether { () throws(StoreError) in try StagedTable.handOver(copy.staged, connection) }
+            try replica.reloadCatalog()
+            installer = try CopyInstaller(head, copy.spool, sites: installer.sites, into: replica)
+        }
+        try connection.spillingTogether { () throws(StoreError) in try installer.run() }
+        try replica.reloadLedger()
+        try backlog.reload()
+        try merge(kept: kept.chunks, kept.empties)
+    }
+
+    /// What is left of the complete versions that a copy lacks, as a peer would be sent it. What has overwritten the rest of them is among
+    /// them, or in the copy.
+    ///
+    /// - Parameter given: by site.
+    private func readVersions(notAmong given: [IntervalSet]) throws(StoreError) -> (chunks: [Chunk], empties: [EmptyVersions]) {
+        var wants: [ReadRequest.Want] = []
+        for (site, actor) in replica.sites.actors.enumerated() {
+            wants += (replica.ledger[actor]?.complete.subtracting(given[site]).ranges ?? []).map { .versions(actor, $0) }
+        }
+        var (chunks, empties, bytes): ([Chunk], [EmptyVersions], Int) = ([], [], 0)
+        let reader = VersionReader(clocks: clocks, limits: replica.options.limits)
+        while !wants.isEmpty {
+            let answer = try reader.answer(ReadRequest(wants: wants, byteLimit: replica.options.limits.syncRequestBytes))
+            guard case .read(let more, let gone, let remaining) = answer else { preconditionFailure("a read is answered by what was read") }
+            chunks += more
+            empties += gone
+            wants = remaining
+            bytes += more.reduce(0) { $0 + $1.body.count + MemoryLayout<Chunk>.size }
+            guard bytes <= replica.options.limits.heldBytes else {
+                throw .noCopy("this node has more than \(replica.options.limits.heldBytes) bytes of versions that the copy lacks")
+            }
+        }
+        // They are served newest first. Where deletions were forgotten, a change is refused before the insertion of its row.
+        chunks.sort { (one: Chunk, other: Chunk) -> Bool in
+            if one.timestamp != other.timestamp { return one.timestamp < other.timestamp }
+            if one.id.actor != other.id.actor { return one.id.actor < other.id.actor }
+            if one.id.version != other.id.version { return one.id.version < other.id.version }
+            return one.id.sequences.lowerBound < other.id.sequences.lowerBound
+        }
+        return (chunks, empties)
+    }
+
+    /// Takes away what complete versions have left, and notes those of the copy in their place. Parts of other versions stay.
+    private func forgetRows(for given: [IntervalSet]) throws(StoreError) {
+        let names = catalog.tables.flatMap { [$0.name, $0.clockTable, $0.tombstoneTable] }
+        for name in names + ["__patina_versions", "__patina_key_pages", "__patina_ledger"] {
+            try connection.execute("DELETE FROM \(quoted(name))")
+        }
+        for (site, versions) in given.enumerated() {
+            let hasParts = replica.ledger[replica.sites.actors[site]]?.partials.isEmpty == false
+            for range in versions.ranges {
+                try Bookkeeping.writeRange(connection, site: site, range)
+                guard hasParts else { continue }
+                try Bookkeeping.deleteChunks(connection, site: site, range)
+                try backlog.stopWaiting(site, range)
+            }
+        }
+        // Readers let go of the clocks that were not folded when they see this move.
+        let folded = Bookkeeping.versionID(replica.ownSite, max(replica.ledger.head(of: replica.actor), given[replica.ownSite].max ?? 0))
+        try Bookkeeping.writeMeta(connection, "folded", folded)
+        replica.overlay.restart(at: folded)
+    }
+
+    private func merge(kept chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
+        var batch = ApplyBatch(backlog, usesSavepoints: false)
+        var rest = chunks[...]
+        while let chunk = rest.first {
+            let pieces = rest.prefix { $0.id.actor == chunk.id.actor && $0.id.version == chunk.id.version }
+            rest = rest.dropFirst(pieces.count)
+            if try batch.applyTogether(pieces) { continue }
+            for piece in pieces { try batch.apply(piece) }
+        }
+        for empty in empties { try batch.apply(empty) }
+        try batch.applyRefusedAgain(chunks)
+        if let refused = batch.refused.first { throw .noCopy("version \(refused.id) does not go with the copy: \(refused.reason)") }
+        try batch.writeRanges()
+    }
+}

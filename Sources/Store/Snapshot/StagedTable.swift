@@ -1,0 +1,137 @@
+import PatinaProtocol
+
+/// A table out of sight that takes the rows and clocks of a copy while the rest is still on its way, and gives its pages to the replicated
+/// table in the end (`docs/internals/snapshot-transfer.md`).
+///
+/// It stores rows exactly as that one does, but has none of its indexes: keys come in any order, and each commit would write pages all
+/// over them. It is listed for clean-up from the start, so whichever build opens what a crash or a backup has of it clears it away.
+struct StagedTable {
+    /// How the names of all of them begin.
+    static let prefix = Table.discardedPrefix + "copy_"
+
+    /// Of the replicated table, under the name of this one.
+    let description: TableDescription
+    /// The replicated table as it was.
+    private let original: (name: String, sql: String)
+    /// Transactions that have written to it. The database counts them, too: another program may put back a backup that has fewer.
+    private var steps: Int64 = 0
+
+    /// Of a table whose definition has no such twin. Its rows have to wait for the end.
+    static let impossible = StoreError.noCopy("no table can be made that stores rows in the same way")
+
+    /// Makes it, within the open transaction.
+    init(named name: String, for table: Table, _ connection: Connection) throws(StoreError) {
+        original = (table.name, try Self.make(name, like: table.name, connection).sql)
+        _ = try Self.make(Table.clockTable(of: name), like: table.clockTable, connection)
+        description = TableDescription(
+            id: table.id, name: name, keying: table.keying, keyColumns: table.keyColumns, columns: table.columns,
+            recordNumbers: table.recordNumbers ?? table.columnOrder, recordColumns: table.columnsByRecordNumber.count,
+            rowidName: table.rowidName, isKeyBehindVirtual: table.description.isKeyBehindVirtual)
+    }
+
+    /// Returns the shape of the model.
+    private static func make(_ name: String, like model: String, _ connection: Connection) throws(StoreError) -> TableShape {
+        guard let shape = try connection.shape(of: model) else { throw .noCopy("table \(model) is gone") }
+        var editor = TableEditor(Array(shape.sql.utf8))
+        editor.replace(editor.syntax.nameRange, by: quoted(name))
+        let needless: [TableSyntax.Clause.Kind] = [.unique, .check] + (shape.keying == .rowid ? [.primaryKey] : [])
+        for (place, definition) in editor.syntax.definitions.enumerated() {
+            for (number, clause) in definition.clauses.enumerated() where needless.contains(clause.kind) {
+                editor.remove(clause: number, ofDefinition: place)
+            }
+        }
+        guard let creation = try? connection.prepareUncached(String(decoding: editor.result(), as: UTF8.self)) else { throw impossible }
+        try creation.run()
+        guard try connection.shape(of: name)?.storesRows(as: shape) == true,
+            try keyOrder(of: name, connection) == keyOrder(of: model, connection)
+        else { throw impossible }
+        // VACUUM numbers the rows of a table anew that has no index at all.
+        if shape.keying == .rowid {
+            try connection.execute(
+                "CREATE INDEX \(quoted(name + "_none")) ON \(quoted(name)) (\(quoted(shape.keyColumns[0].name))) WHERE 0")
+        }
+        try connection.makeGuards(name)
+        try SchemaBookkeeping.addCleanup(connection, kind: .emptyTable, name: name)
+        return shape
+    }
+
+    /// The columns of a table WITHOUT ROWID as its records have them, and how those are sorted. Empty for another table.
+    private static func keyOrder(of table: String, _ connection: Connection) throws(StoreError) -> [String] {
+        try texts("SELECT cid || ' ' || coll || ' ' || \"desc\" FROM pragma_index_xinfo(?1) ORDER BY seqno", table, connection)
+    }
+
+    private static func texts(_ sql: String, _ parameter: String, _ connection: Connection) throws(StoreError) -> [String] {
+        let statement = try connection.prepareUncached(sql)
+        try statement.bind(1, text: parameter)
+        var texts: [String] = []
+        while try statement.step() { texts.append(statement.text(0)) }
+        return texts
+    }
+
+    /// Throws when its rows and clocks do not fit the replicated table any more. Indexes may have come and gone.
+    func checkFit(_ catalog: Catalog, _ connection: Connection) throws(StoreError) {
+        let definition = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?1"
+        guard catalog.table(withID: description.id)?.columnsByRecordNumber == description.columnsByRecordNumber,
+            try Self.texts(definition, original.name, connection) == [original.sql]
+        else { throw .noCopy("table \(original.name) was changed while the copy came") }
+        guard try Self.texts("SELECT cursor FROM __patina_cleanup WHERE name = ?1", description.name, connection) == ["\(steps)"] else {
+            throw .noCopy("the database was put back while the copy came")
+        }
+    }
+
+    /// To be called by each transaction that writes to it.
+    mutating func countStep(_ connection: Connection) throws(StoreError) {
+        steps += 1
+        try connection.execute("UPDATE __patina_cleanup SET cursor = \(steps) WHERE name = \(quotedText(description.name))")
+    }
+
+    // MARK: The exchange
+
+    /// Of rows and of clocks.
+    private var pairs: [(staged: String, replicated: String)] {
+        [(description.name, original.name), (Table.clockTable(of: description.name), Table.clockTable(of: original.name))]
+    }
+
+    /// Gives their pages to the replicated tables, which must be empty, and fills the indexes of those. Within the open transaction; the
+    /// catalog has to be loaded anew.
+    ///
+    /// Renaming would do, too, but would lose the definitions as people wrote them, with their indexes and triggers.
+    static func handOver(_ tables: [StagedTable], _ connection: Connection) throws(StoreError) {
+        let pairs = tables.flatMap(\.pairs)
+        try connection.editSchema { () throws(StoreError) in
+            for pair in pairs { try exchangeRoots(pair.staged, pair.replicated, connection) }
+        }
+        for pair in pairs {
+            let (staged, replicated) = (quotedText(pair.staged), quotedText(pair.replicated))
+            // AUTOINCREMENT goes on from the greater of both.
+            let counter = "SELECT seq FROM sqlite_sequence WHERE name ="
+            try connection.execute("DELETE FROM sqlite_sequence WHERE name = \(replicated) AND seq < (\(counter) \(staged))")
+            try connection.execute(
+                "UPDATE sqlite_sequence SET name = \(replicated) WHERE name = \(staged) AND NOT EXISTS (\(counter) \(replicated))")
+            try connection.execute("DROP TABLE \(quoted(pair.staged))")
+            try connection.execute("DELETE FROM __patina_cleanup WHERE name = \(staged)")
+            // One by one: by the name of a table WITHOUT ROWID its rows would be sorted, too. A key that comes twice fails here.
+            let indexes = "SELECT name FROM sqlite_schema WHERE type = 'index' AND tbl_name = ?1 COLLATE NOCASE ORDER BY name"
+            for index in try texts(indexes, pair.replicated, connection) { try connection.execute("REINDEX main.\(quoted(index))") }
+        }
+    }
+
+    private static func exchangeRoots(_ one: String, _ other: String, _ connection: Connection) throws(StoreError) {
+        let both = "WHERE type = 'table' AND name COLLATE NOCASE IN (\(quotedText(one)), \(quotedText(other)))"
+        guard try connection.integer("SELECT count(*) FROM sqlite_schema \(both)") == 2 else {
+            throw .noCopy("another program has dropped what had come of the copy")
+        }
+        let sum = try connection.integer("SELECT sum(rootpage) FROM sqlite_schema \(both)")
+        try connection.execute("UPDATE sqlite_schema SET rootpage = \(sum) - rootpage \(both)")
+    }
+}
+
+extension TableShape {
+    /// The same columns, and the same key unless that of the other is an index beside its rows.
+    fileprivate func storesRows(as other: TableShape) -> Bool {
+        isWithoutRowid == other.isWithoutRowid && isStrict == other.isStrict
+            && columns.elementsEqual(other.columns) {
+                ($0.name, $0.type, $0.kind, $0.keyPosition) == ($1.name, $1.type, $1.kind, other.keying == .rowid ? 0 : $1.keyPosition)
+            }
+    }
+}

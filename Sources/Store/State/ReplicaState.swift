@@ -1,0 +1,154 @@
+import CSQLite
+import PatinaProtocol
+
+/// What the writing connection keeps in memory about its database: the catalog, the version ledger, the clocks and the identity.
+///
+/// Components that work inside a transaction read and update this state. It never begins or ends a transaction. `Store` does, and reloads
+/// the state from the database after a rollback.
+final class ReplicaState {
+    let options: StoreOptions
+    let connection: Connection
+    let context: CaptureContext
+    let sites: SiteTable
+    let overlay = ClockOverlay()
+    /// Nil in simulations, which collect no table statistics.
+    let tally: WriteTally?
+    let actor: ActorID
+    /// The index of `actor` in `sites`.
+    @exclusivity(unchecked) var ownSite: Int
+    @exclusivity(unchecked) var catalog: Catalog
+    @exclusivity(unchecked) var ledger = VersionLedger()
+    @exclusivity(unchecked) var unwritten = UnwrittenRanges()
+    @exclusivity(unchecked) var clock = HybridClock()
+    @exclusivity(unchecked) var numbers: VersionNumbers
+    @exclusivity(unchecked) var pauses = PauseState()
+    @exclusivity(unchecked) var crashGuard = CrashGuard()
+    /// Valid for the current schema and pauses only.
+    var separatePieces = SeparatePieces()
+    lazy var visibleSchemas = VisibleSchemas(for: .transaction, byteLimit: options.scale.visibleSchemaBytes)
+    /// The background work that is due.
+    var upkeepState = UpkeepState()
+    /// Advances when a schema change is committed, so that readers drop their compiled statements.
+    let schemaEpoch = SchemaEpoch()
+    /// The schema has changed since the last commit.
+    var hasNewSchema = false
+
+    init(
+        _ connection: Connection, _ context: CaptureContext, sites: SiteTable, ownSite: Int, catalog: Catalog, numbers: VersionNumbers,
+        options: StoreOptions
+    ) {
+        self.options = options
+        self.connection = connection
+        self.context = context
+        self.sites = sites
+        self.ownSite = ownSite
+        self.catalog = catalog
+        self.numbers = numbers
+        actor = sites.actors[ownSite]
+        tally = options.simulated ? nil : WriteTally()
+    }
+
+    /// The current row clocks and tombstones.
+    var clocks: ClockTables { ClockTables(sites: sites, overlay: overlay, connection: connection, catalog: catalog) }
+
+    var books: UnwrittenRanges.Books { UnwrittenRanges.Books(ledger: ledger, sites: sites, ownSite: ownSite, connection: connection) }
+
+    /// Runs a transaction that writes ledger ranges and changes nothing else in memory. If it fails, the ranges count as unwritten again.
+    func writeRanges(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
+        let progress = unwritten.progress
+        do throws(StoreError) {
+            try owner.write(changesMemory: false, body)
+        } catch {
+            unwritten.progress = progress
+            throw error
+        }
+    }
+
+    // MARK: Reloading
+
+    func reloadLedger() throws(StoreError) { ledger = try unwritten.reload(connection, sites, ownSite: ownSite) }
+
+    func reloadCatalog() throws(StoreError) {
+        catalog.dropStatements()
+        connection.dropStatements()
+        visibleSchemas.forget()
+        catalog = try Catalog.load(from: connection)
+        options.giveRetentions(to: catalog)
+        clocks.noteTombstones()
+        if pauses.isPausing { markPausedTables() }
+        try ExactValues.watch(catalog.tables, connection, isFresh: false)
+        try settleTriggers()
+        // Now, should the pages have been replaced under the readers; and again after a commit.
+        schemaEpoch.advance()
+        hasNewSchema = true
+        context.recorder?.isReshaped = true
+        context.schemaChanged(catalog)
+        tally?.follow(catalog)
+    }
+
+    /// Guards are triggers, and this connection runs none: they cost it nothing. Where somebody has made other triggers, it runs them all.
+    func settleTriggers() throws(StoreError) {
+        guard options.guardsTables else { return }
+        let others = try connection.integer(
+            "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0)")
+        _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, Int32(others))
+        connection.isForeignlyShaped = try connection.hasStatisticsOfOthers() || others != 0
+    }
+
+    /// To be called when something was taken back. Reads the overlay again, if it has changed since it had made that many changes, and
+    /// forgets what is known of tombstones that were removed.
+    func restoreClocks(changes: Int) throws(StoreError) {
+        for table in catalog.tables { table.collected = nil }
+        if overlay.changes != changes { try clocks.refresh(fromStart: true) }
+    }
+
+    /// Timestamps never fall behind our own last transaction, even when the system's clock was set back while we were away.
+    func restoreClock() throws(StoreError) {
+        guard let last = try Bookkeeping.readNewestTimestamp(connection, site: ownSite) else { return }
+        clock.observe(last, wall: last.unixNanoseconds)
+    }
+
+    // MARK: Local version numbers
+
+    func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
+
+    /// Lets transactions ask which version they become.
+    func showNextVersion() {
+        connection.nextVersion = { [unowned self] () throws(StoreError) in
+            try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
+        }
+        // The schema may have asked for the others.
+        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
+    }
+
+    // MARK: Paused tables
+
+    /// Not within a transaction: what is taken back must not look like a resumption.
+    func readPauses() throws(StoreError) {
+        let thrown = try PauseSwitches.read(connection, catalog)
+        guard thrown != pauses.thrown else { return }
+        pauses.take(thrown, now: options.wallClock())
+        markPausedTables()
+    }
+
+    /// Lets merges know which tables to leave alone.
+    func markPausedTables() {
+        for table in catalog.tables where table.isPaused != pauses.holds(folded(table.name)) {
+            table.isPaused.toggle()
+            // Pieces that were found to fit would not be looked at again.
+            separatePieces = SeparatePieces()
+        }
+    }
+
+    /// Runs a step of a pass over the waiting versions, which takes the oldest first and so must not take those of resumed tables.
+    func sparingResumed(_ step: () throws(StoreError) -> [LedgerChange]) throws(StoreError) -> [LedgerChange] {
+        guard pauses.isResuming else { return try step() }
+        pauses.sparesResumed = true
+        markPausedTables()
+        defer {
+            pauses.sparesResumed = false
+            markPausedTables()
+        }
+        return try step()
+    }
+}

@@ -1,0 +1,97 @@
+import PatinaProtocol
+
+/// Reduced and empty versions are correct only together with the versions that overwrote them (`docs/internals/merging.md`, "Catching up").
+extension Store {
+    /// Merges or buffers chunks from peers and records empty versions. If a refused chunk may have overwritten a part of the others, only
+    /// the chunks that depend on no other version are committed. The rest is neither stored nor named as refused.
+    ///
+    /// - Parameter excluded: chunks of the same group that the caller has refused already. They are not repeated in the result.
+    func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreResult {
+        let group = VersionGroup(chunks: chunks.filter { !ledger.contains($0.id) }, empties: unknown(among: empties))
+        if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
+        defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
+        var batch = ApplyBatch(backlog, usesSavepoints: false)
+        do throws(StoreError) {
+            return try merge(group, without: excluded, &batch)
+        } catch {
+            guard case .groupNotWhole = batch.outcome else { throw error }
+        }
+        let independent = VersionGroup(chunks: group.independentChunks, empties: [])
+        let retried = Set(independent.chunks.map(\.id))
+        let refusedBefore = batch.refused.filter { !retried.contains($0.id) }
+        batch = ApplyBatch(backlog, usesSavepoints: false)
+        _ = try merge(independent, without: [], &batch)
+        return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
+    }
+
+    private func merge(_ group: VersionGroup, without others: [RefusedChunk], _ batch: inout ApplyBatch) throws(StoreError) -> StoreResult {
+        do throws(StoreError) {
+            return try commit(&batch, group, without: others)
+        } catch {
+            guard case .constraintFailed = batch.outcome else { throw error }
+            // Rows of one chunk break a constraint of ours. Again, with a savepoint around each version, to keep the others.
+            batch = ApplyBatch(backlog, usesSavepoints: true)
+            return try commit(&batch, group, without: others)
+        }
+    }
+
+    /// Merges or buffers the chunks of a group and notes its empty versions, all in one transaction.
+    ///
+    /// - Parameter excluded: chunks of the group that were refused before it got here.
+    private func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) -> StoreResult {
+        let (chunks, empties) = (group.chunks, group.empties)
+        var (isPostponed, isFoundByRows) = (false, false)
+        let result = try write(changesMemory: true) { () throws(StoreError) in
+            context.stopCapturing()
+            let before = connection.writtenRows
+            var rest = chunks[...]
+            while let chunk = rest.first {
+                // The pieces of a version mostly come one behind the other.
+                let pieces = rest.prefix { $0.id.actor == chunk.id.actor && $0.id.version == chunk.id.version }
+                rest = rest.dropFirst(pieces.count)
+                try backlog.courtesy.pass(pieces.reduce(0) { $0 + $1.body.count })
+                if try batch.applyTogether(pieces) { continue }
+                for piece in pieces { try batch.apply(piece) }
+            }
+            for empty in empties { try batch.apply(empty) }
+            if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
+            if !batch.refused.isEmpty || !excluded.isEmpty { try batch.checkWhole(group, without: excluded) }
+            // Nothing but knowledge: the transaction ends without a write.
+            isPostponed = connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
+            // Or all that became complete can be told from its rows: a page less to touch.
+            isFoundByRows = !isPostponed && batch.isPostponable && batch.allHaveRows && replica.unwritten.areFoundByRows(batch.completed)
+            if !isPostponed, !isFoundByRows {
+                try batch.writeRanges()
+                if replica.unwritten.foundByRow >= UnwrittenRanges.foundByRowLimit / 2 { try replica.unwritten.writeFoundByRows(replica.books) }
+            }
+            context.setCapturing(true)
+            return StoreResult.applied(changes: batch.changes, refused: batch.refused)
+        }
+        if options.forgetsDeletions { catchUp.noteLateVersions(among: chunks, replica) }
+        if isFoundByRows { replica.unwritten.leaveToRows(batch.completed) }
+        if isPostponed { replica.unwritten.postponed.add(batch.completed) } else { replica.unwritten.postponed = PostponedRanges() }
+        return result
+    }
+
+    /// The empty versions that are news.
+    private func unknown(among empties: [EmptyVersions]) -> [EmptyVersions] { empties.compactMap(clamped).filter { !isKnown($0) } }
+
+    /// Cuts what a peer says to the version numbers that exist.
+    private func clamped(_ empty: EmptyVersions) -> EmptyVersions? {
+        let (first, last) = (max(empty.versions.lowerBound, 1), min(empty.versions.upperBound, replica.numbers.accepted(of: empty.actor)))
+        return first <= last ? EmptyVersions(actor: empty.actor, versions: first...last) : nil
+    }
+
+    private func isKnown(_ empty: EmptyVersions) -> Bool { ledger[empty.actor]?.incomplete(in: empty.versions).isEmpty ?? false }
+
+    /// Versions that wait for the schema, for cells that a peer had dropped, or for a paused table.
+    public var waitingVersions: Int { backlog.waiting.versions }
+    /// Bytes of their chunks.
+    public var waitingBytes: Int { backlog.waiting.bytes }
+    /// What they need: `unknown table t, unknown column u.c`; nil when nobody has looked yet.
+    public var waitingReason: String? { backlog.waitingReasons.text }
+    /// Values and rows of peers that no table here takes as they are. They are tried again when the schema or their row changes.
+    public var heldValues: Int { catalog.held.values + catalog.held.rows }
+
+    var deferredMerger: DeferredVersionMerger<Store> { DeferredVersionMerger(backlog, self) }
+}

@@ -1,0 +1,69 @@
+import PatinaProtocol
+
+/// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
+extension Store {
+    /// From now on the store describes each merge in `note`, four words that outlive it.
+    ///
+    /// - Parameter recordFatalError: called when the noted work has made the store fail for good.
+    package func guardMerges(note: UnsafeMutablePointer<UInt64>, recordFatalError: @escaping () -> Void) {
+        replica.crashGuard.note = note
+        replica.crashGuard.recordFatalError = recordFatalError
+    }
+
+    /// Returns true when work has left the quarantine. `upkeep` then retries what is stored here; sync has to fetch the rest again.
+    @discardableResult
+    package func adopt(_ policy: MergePolicy) -> Bool {
+        let hasReleased = !replica.crashGuard.policy.quarantined.isSubset(of: policy.quarantined)
+        replica.crashGuard.policy = policy
+        if hasReleased { replica.upkeepState.schemaChanged() }
+        return hasReleased
+    }
+
+    /// Performs `StoreOperation.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
+    /// versions that overwrote them, so they come last.
+    func applyIsolated(_ chunks: [Chunk], _ empties: [EmptyVersions]) -> StoreResult {
+        replica.crashGuard.isSplitting = true
+        defer { replica.crashGuard.isSplitting = false }
+        var (pauses, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
+        for pieces in Self.versions(in: chunks) {
+            if PauseSwitches.isThrown(by: pieces[0].body) {
+                pauses.append(pieces)
+            } else if pieces.contains(where: { $0.ties == .reduced }) {
+                reduced.append(pieces)
+            } else {
+                whole.append(pieces)
+            }
+        }
+        // A pause has to hold for the rest of its batch.
+        let first = pauses + whole
+        var hasRefused = false
+        for (place, pieces) in (first + reduced).enumerated() {
+            if place >= first.count, hasRefused || !replica.crashGuard.policy.splitsGroups { break }
+            let result = perform(.apply(chunks: pieces, empties: []))
+            guard case .applied(let changes, let refused) = result else { return result }
+            replica.crashGuard.unreported += changes
+            hasRefused = hasRefused || !refused.isEmpty
+        }
+        // This skips what is merged by now, and refuses again what was refused.
+        let result = perform(.apply(chunks: chunks, empties: empties))
+        guard case .applied(let changes, let refused) = result else { return result }
+        defer { replica.crashGuard.unreported = [] }
+        return .applied(changes: replica.crashGuard.unreported + changes, refused: refused)
+    }
+
+    /// The chunks of each version, in the order of their first chunks.
+    private static func versions(in chunks: [Chunk]) -> [[Chunk]] {
+        var versions: [[Chunk]] = []
+        var offsets: [ActorVersion: Int] = [:]
+        for chunk in chunks {
+            let name = ActorVersion(chunk.id.actor, chunk.id.version)
+            if let place = offsets[name] {
+                versions[place].append(chunk)
+            } else {
+                offsets[name] = versions.count
+                versions.append([chunk])
+            }
+        }
+        return versions
+    }
+}

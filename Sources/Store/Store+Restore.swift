@@ -1,0 +1,39 @@
+import PatinaProtocol
+
+extension Store {
+    /// Replaces everything in an empty database by a snapshot, in one transaction. Actor, generation and members stay ours.
+    ///
+    /// Empty: no version of anybody is known, and no replicated table has rows. The tables are the snapshot's then; the schema files have
+    /// to be applied again. When anything fails, nothing has happened.
+    public func install(_ snapshot: SnapshotSink) throws(BackupError) {
+        let copy = try snapshot.database()
+        defer { copy.close() }
+        do throws(StoreError) {
+            try checkUsable()
+            if let reason = try whyNotEmpty() { throw StoreError.statementRefused(message: reason, sql: "") }
+            try CopyIdentity(connection: copy).remove()
+            copy.makesGuards = connection.makesGuards
+            try DatabaseFormat.migrate(copy)
+            try CopyIdentity(connection: copy).give(actor, generation: generation, isRestored: false)
+            try Bookkeeping.writeMembers(copy, try Bookkeeping.readMembers(connection), over: nil)
+            try MembersTable.copy(from: connection, to: copy)
+            try ClusterChoice.write(try ClusterChoice.read(connection), copy)
+            catalog.dropStatements()
+            connection.dropStatements()
+            try PageCopy(from: copy, to: connection).run()
+            try reloadAfterInstallation()
+        } catch {
+            if case .statementRefused(let reason, "") = error { throw .notEmpty(reason) }
+            note(error)
+            throw .store(error)
+        }
+    }
+
+    private func whyNotEmpty() throws(StoreError) -> String? {
+        if !ledger.actors.isEmpty { return "this one has versions" }
+        for table in catalog.tables where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(table.name)))") != 0 {
+            return "table \(table.name) of this one has rows"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,42 @@
+import CSQLite
+import PatinaProtocol
+
+extension Catalog {
+    /// See `Store.contentFingerprint`.
+    func contentFingerprint(_ connection: Connection) throws(StoreError) -> Fingerprint {
+        var total = Fingerprint.zero
+        for table in tables {
+            // By name, because nodes may have declared their columns in different orders, and names in different spellings.
+            let names = (table.keyColumns.map(\.name) + table.columns.map(\.name)).map(folded).sorted()
+            // Seldom asked for, and too large to be kept by each of thousands of stores.
+            let statement = try connection.prepareUncached("SELECT \(names.map(quoted).joined(separator: ", ")) FROM \(quoted(table.name))")
+            let labels = names.map { Array($0.utf8) }
+            var head = Fingerprint.Hasher(seed: 0x726F_7773)
+            head.combine(folded(table.name))
+            while try statement.step() {
+                var hasher = head
+                for (index, label) in labels.enumerated() {
+                    hasher.combine(label)
+                    statement.combine(Int32(index), into: &hasher)
+                }
+                total += hasher.finish()
+            }
+        }
+        return total
+    }
+}
+
+extension PreparedStatement {
+    /// As `combine(value(index))`, without a copy of the bytes.
+    fileprivate func combine(_ index: Int32, into hasher: inout Fingerprint.Hasher) {
+        switch sqlite3_column_type(handle, index) {
+        case SQLITE_TEXT:
+            hasher.combine(3)
+            hasher.combine(textBytes(index))
+        case SQLITE_BLOB:
+            hasher.combine(4)
+            hasher.combine(bytes(index))
+        default: hasher.combine(value(index))
+        }
+    }
+}

@@ -77,7 +77,9 @@ extension Store {
             let floor = try Bookkeeping.readMeta(connection, Twin.formerFloorKey)
         else { return }
         _ = try reissue(site: Int(site), above: UInt64(clamping: floor))
-        try write(changesMemory: true) { () throws(StoreError) in try VersionReissuer(replica: replica).forgetVersions(of: site, above: floor) }
+        try write(changesMemory: true) { () throws(StoreError) in
+            try VersionReissuer(replica: replica).forgetVersions(of: site, above: floor)
+        }
         try reloadMemory()
     }
 

@@ -22,7 +22,9 @@ extension Store {
     }
 
     private var rescue: FileRescue {
-        FileRescue(connection: connection, files: files, reservation: replica.numbers.reservation, synchronous: options.synchronous, generation: generation)
+        FileRescue(
+            connection: connection, files: files, reservation: replica.numbers.reservation, synchronous: options.synchronous,
+            generation: generation)
     }
 
     // MARK: Other writers
@@ -36,7 +38,9 @@ extension Store {
         do throws(StoreError) {
             try replica.sites.reload(connection)
             // A number is never given to another actor, so anything else is another database.
-            guard replica.sites.actors.starts(with: actors), try Bookkeeping.readMeta(connection, "site") == Int64(replica.ownSite) else { throw putBack }
+            guard replica.sites.actors.starts(with: actors), try Bookkeeping.readMeta(connection, "site") == Int64(replica.ownSite) else {
+                throw putBack
+            }
             try reloadMemory()
             guard ledger.covers(known) else { throw putBack }
         } catch {

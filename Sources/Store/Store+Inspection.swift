@@ -25,7 +25,8 @@ extension Store {
         try statement.bind(2, text: column ?? "")
         var lacking: [ActorID: IntervalSet] = [:]
         while try statement.step() {
-            lacking[replica.sites.actors[Int(statement.integer(0))], default: IntervalSet()].insert(statement.unsigned(1)...statement.unsigned(2))
+            lacking[replica.sites.actors[Int(statement.integer(0))], default: IntervalSet()].insert(
+                statement.unsigned(1)...statement.unsigned(2))
         }
         return lacking
     }
@@ -54,7 +55,8 @@ extension Store {
         try writePostponedRanges()
         var verifier = Verifier(
             CheckedDatabase(
-                connection: connection, catalog: catalog, sites: replica.sites, overlay: replica.overlay, ledger: ledger, waiting: backlog.waiting),
+                connection: connection, catalog: catalog, sites: replica.sites, overlay: replica.overlay, ledger: ledger,
+                waiting: backlog.waiting),
             progress: { _, _ in })
         try verifier.run()
         return verifier

@@ -38,7 +38,9 @@ extension Store {
     /// Merges or buffers the chunks of a group and notes its empty versions, all in one transaction.
     ///
     /// - Parameter excluded: chunks of the group that were refused before it got here.
-    private func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) -> StoreResult {
+    private func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError)
+        -> StoreResult
+    {
         let (chunks, empties) = (group.chunks, group.empties)
         var (isPostponed, isFoundByRows) = (false, false)
         let result = try write(changesMemory: true) { () throws(StoreError) in
@@ -57,12 +59,15 @@ extension Store {
             if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
             if !batch.refused.isEmpty || !excluded.isEmpty { try batch.checkWhole(group, without: excluded) }
             // Nothing but knowledge: the transaction ends without a write.
-            isPostponed = connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
+            isPostponed =
+                connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
             // Or all that became complete can be told from its rows: a page less to touch.
             isFoundByRows = !isPostponed && batch.isPostponable && batch.allHaveRows && replica.unwritten.areFoundByRows(batch.completed)
             if !isPostponed, !isFoundByRows {
                 try batch.writeRanges()
-                if replica.unwritten.foundByRow >= UnwrittenRanges.foundByRowLimit / 2 { try replica.unwritten.writeFoundByRows(replica.books) }
+                if replica.unwritten.foundByRow >= UnwrittenRanges.foundByRowLimit / 2 {
+                    try replica.unwritten.writeFoundByRows(replica.books)
+                }
             }
             context.setCapturing(true)
             return StoreResult.applied(changes: batch.changes, refused: batch.refused)

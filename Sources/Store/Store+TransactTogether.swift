@@ -150,7 +150,8 @@ private struct TransactionGroup {
     /// Runs a transaction again that got no memory: what a statement needs to be taken back can lie in files, and changed pages in the log.
     /// Not where others share the commit: they have been told nothing yet, and would wait.
     mutating func runSparingly() {
-        guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canSpare, store.failure == nil
+        guard results.count == 1, case .failure(let error) = results[0], error == StatementRunner.outOfMemory, store.canSpare,
+            store.failure == nil
         else { return }
         do throws(StoreError) {
             try store.sparingMemory { () throws(StoreError) in

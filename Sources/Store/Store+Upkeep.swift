@@ -12,7 +12,9 @@ public struct StoreUpkeep: Hashable, Sendable {
 
 extension Store {
     /// True when `upkeep` has something to do: right after opening, after the schema changed, and after a table was resumed.
-    public var needsUpkeep: Bool { replica.upkeepState.retried != nil || replica.upkeepState.held != nil || replica.upkeepState.mayHaveCleanup || arePausesDue }
+    public var needsUpkeep: Bool {
+        replica.upkeepState.retried != nil || replica.upkeepState.held != nil || replica.upkeepState.mayHaveCleanup || arePausesDue
+    }
 
     /// Does a bounded part of what a change of the schema leaves to be done, in one short transaction: merges versions that waited for
     /// it, then clears away what was dropped. To be called whenever there is nothing better to do, until it says that there is no more.

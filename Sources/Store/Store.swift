@@ -225,7 +225,8 @@ public final class Store: TransactionOwner {
         try checkUsable()
         try shareMemory()
         return ReaderSource(
-            location: location, options: options, epoch: replica.schemaEpoch, notes: replica.unwritten.notes, activity: replica.tally?.activity, alarm: indexAlarm)
+            location: location, options: options, epoch: replica.schemaEpoch, notes: replica.unwritten.notes,
+            activity: replica.tally?.activity, alarm: indexAlarm)
     }
 
     /// Lets others at a database in memory that was this connection's alone.

@@ -11,7 +11,9 @@ struct RowRepairer {
     /// Brings a row to what an audit has found at most other nodes, with its clock, unless it was written meanwhile.
     ///
     /// - Returns: `repaired`, `outdated`, or `unproven` where this node has lost what would tell whether the others are right.
-    func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError) -> AuditResult {
+    func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError)
+        -> AuditResult
+    {
         guard let table = catalog.table(named: tableName) else { return .repaired("there is no table \(tableName)") }
         if table.isPaused || replica.pauses.resumed.contains(folded(table.name)) { return .outdated }
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the table cannot have the key") }

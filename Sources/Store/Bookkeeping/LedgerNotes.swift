@@ -44,7 +44,6 @@ final class LedgerNotes: Sendable {
     }
 }
 
-
 extension AbsentVersions {
     /// The name in `__patina_meta`.
     private static let key = "absent"

@@ -1,6 +1,5 @@
 import PatinaProtocol
 
-
 extension CaptureBuffer {
     /// Cuts the events into parts of at least `size`, but for the last one, so that no two parts have a row in common.
     func parts(of size: Int) -> [Range<Int>] {

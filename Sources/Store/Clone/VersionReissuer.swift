@@ -21,7 +21,8 @@ struct VersionReissuer {
         }
         guard writer.sequence > 0 else { return nil }
         var stored = StoredVersion(
-            actor: replica.actor, site: replica.ownSite, version: writer.version, timestamp: replica.clock.tick(wall: replica.options.wallClock()),
+            actor: replica.actor, site: replica.ownSite, version: writer.version,
+            timestamp: replica.clock.tick(wall: replica.options.wallClock()),
             lastSequence: writer.sequence - 1, keys: writer.keys.finish())
         if writer.keys.rowCount > KeyPages.rowLimit { stored.keys = try KeyPages.write(stored, clocks: clocks) }
         try Bookkeeping.insertVersion(

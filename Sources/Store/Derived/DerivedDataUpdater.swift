@@ -136,7 +136,8 @@ final class DerivedDataUpdater {
                     continue
                 }
                 var converted: [StoredIndex] = []
-                try changeDerivedData(owner) { () throws(StoreError) in converted = try connection.convertUniqueConstraints(of: index.table) }
+                try changeDerivedData(owner) { () throws(StoreError) in converted = try connection.convertUniqueConstraints(of: index.table)
+                }
                 rest = ArraySlice(converted + rest.filter { $0.table != index.table || $0.origin == .created })
             }
         }
@@ -187,7 +188,8 @@ final class DerivedDataUpdater {
         do throws(StoreError) {
             // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
             let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
-            try changeDerivedData(owner) { () throws(StoreError) in cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
+            try changeDerivedData(owner) { () throws(StoreError) in
+                cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
             }
         } catch {
             guard error.isLackOfRoom || error.isCorruptIndex else { throw error }
@@ -228,7 +230,9 @@ final class DerivedDataUpdater {
     private func stamp(_ owner: some TransactionOwner) throws(StoreError) {
         guard !state.hasMisreadDefaults else { return }
         do throws(StoreError) {
-            try owner.write(changesMemory: false) { () throws(StoreError) in try DerivedStamp.write(connection, replica.actor, generation: generation) }
+            try owner.write(changesMemory: false) { () throws(StoreError) in
+                try DerivedStamp.write(connection, replica.actor, generation: generation)
+            }
         } catch {
             // Without the stamp, the next start rebuilds again.
             guard error.isLackOfRoom else { throw error }

@@ -102,7 +102,6 @@ extension Connection {
     }
 }
 
-
 extension CommittedChanges {
     /// How many numbers the changes take in the history.
     var historyCount: Int { entries.count + (incomplete.isEmpty ? 0 : 1) }

@@ -43,11 +43,13 @@ final class LocalVersionWriter {
     private func flushAtOnce(_ next: UInt64, chunkBytes: Int, _ outcome: inout TransactionOutcome) throws(StoreError) {
         let clocks = replica.clocks
         var folder = TransactionFolder(
-            context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next, marksInsertions: replica.options.forgetsDeletions)
+            context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
+            marksInsertions: replica.options.forgetsDeletions)
         let folded = try folder.fold()
         if chaos.point(.foldedEarly) { try clocks.fold() } else { try makeRoom(rows: folded.rows.count) }
         let writer = TransactionWriter(
-            buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true)
+            buffer: context.buffer, folded: folded, tables: replica.catalog.tables, clocks: clocks, chunkBytes: chunkBytes, logsClocks: true
+        )
         guard let written = try writer.writeClocks(replica.tally) else { return }
         try forgetHeld(overwrittenBy: folded)
         let keys: [UInt8]
@@ -68,7 +70,8 @@ final class LocalVersionWriter {
         _ next: UInt64, lastSequence: UInt64, keys: [UInt8], clocks: [UInt8]?, _ outcome: inout TransactionOutcome
     ) throws(StoreError) {
         try Bookkeeping.insertVersion(
-            connection, site: replica.ownSite, version: next, timestamp: outcome.timestamp, lastSequence: lastSequence, keys: keys, clocks: clocks)
+            connection, site: replica.ownSite, version: next, timestamp: outcome.timestamp, lastSequence: lastSequence, keys: keys,
+            clocks: clocks)
         if replica.unwritten.ownVersions >= UnwrittenRanges.ownVersionLimit { try replica.unwritten.writeOwn(replica.books) }
         outcome.version = next
     }
@@ -155,7 +158,9 @@ final class LocalVersionWriter {
     private func makeRoom(rows: Int) throws(StoreError) {
         if replica.overlay.weight + rows > unfoldedLimit || replica.overlay.bytes.count > Self.unfoldedBytes {
             try replica.clocks.fold()
-        } else if replica.overlay.pass != nil || replica.overlay.weight > unfoldedLimit / 2 || replica.overlay.bytes.count > Self.unfoldedBytes / 2 {
+        } else if replica.overlay.pass != nil || replica.overlay.weight > unfoldedLimit / 2
+            || replica.overlay.bytes.count > Self.unfoldedBytes / 2
+        {
             _ = try replica.clocks.foldStep(max(Self.foldedByTheWay, 2 * rows))
         }
     }

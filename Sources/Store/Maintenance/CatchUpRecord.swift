@@ -26,7 +26,9 @@ struct CatchUpRecord {
     var isCaughtUp = false
 
     /// Records the node's progress report; see `Store.noteProgress`.
-    mutating func noteProgress(hasFullHistory: Bool, isAudited: Bool, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
+    mutating func noteProgress(hasFullHistory: Bool, isAudited: Bool, _ replica: ReplicaState, _ owner: some TransactionOwner)
+        throws(StoreError)
+    {
         guard let reach = replica.options.shortestReach else { return }
         let now = replica.options.wallClock()
         var record = if let current { current } else { try read(replica, now: now, reach: reach) }

@@ -30,7 +30,8 @@ struct KeyListCollector {
             let isFolded = site != replica.ownSite || id <= replica.overlay.folded
             if isFolded, site < replica.sites.count, replica.ledger.head(of: replica.sites.actors[site]) != version {
                 let stored = StoredVersion(
-                    actor: replica.sites.actors[site], site: site, version: version, timestamp: HybridTimestamp(ntp64: statement.unsigned(1)),
+                    actor: replica.sites.actors[site], site: site, version: version,
+                    timestamp: HybridTimestamp(ntp64: statement.unsigned(1)),
                     lastSequence: statement.unsigned(2), keys: statement.blob(3))
                 switch try isSuperseded(stored, from: position.rows, budget: &budget, replica) {
                 case .yes: superseded.append(id)
@@ -59,7 +60,9 @@ struct KeyListCollector {
         case unknown(rows: Int)
     }
 
-    private func isSuperseded(_ stored: StoredVersion, from first: Int, budget: inout Int, _ replica: ReplicaState) throws(StoreError) -> Superseded {
+    private func isSuperseded(_ stored: StoredVersion, from first: Int, budget: inout Int, _ replica: ReplicaState) throws(StoreError)
+        -> Superseded
+    {
         if replica.catalog.listsLost(stored.keys) { return .no }
         if KeyPages.isHead(stored.keys) { return try isSupersededPage(stored, from: first, budget: &budget, replica) }
         var listed: [(table: Int64, row: ListedRow)] = []
@@ -83,13 +86,16 @@ struct KeyListCollector {
         var rest = stored
         rest.keys = part.finish()
         // What may lack something that was dropped is not empty to a node that still has it; `VersionRows` knows.
-        let thin = try ThinVersions.areThere(replica.connection) ? ThinVersions(replica.connection, site: stored.site, stored.version) : .none
+        let thin =
+            try ThinVersions.areThere(replica.connection) ? ThinVersions(replica.connection, site: stored.site, stored.version) : .none
         guard try VersionRows(rest, clocks: replica.clocks, thin: thin).isEmpty else { return .no }
         return count > last ? .unknown(rows: last) : .yes
     }
 
     /// The same of a version with pages, one page at a time: `first` is a sequence number.
-    private func isSupersededPage(_ stored: StoredVersion, from first: Int, budget: inout Int, _ replica: ReplicaState) throws(StoreError) -> Superseded {
+    private func isSupersededPage(_ stored: StoredVersion, from first: Int, budget: inout Int, _ replica: ReplicaState) throws(StoreError)
+        -> Superseded
+    {
         guard let page = try KeyPages.page(replica.connection, stored, holding: UInt64(first)) else { return .no }
         budget -= KeyPages.pageRows
         var part = stored
@@ -97,7 +103,8 @@ struct KeyListCollector {
         guard try VersionRows(part, clocks: replica.clocks, thin: nil, within: page.sequences).isEmpty else { return .no }
         if page.sequences.upperBound < stored.lastSequence { return .unknown(rows: Int(page.sequences.upperBound) + 1) }
         do {
-            guard try ThinVersions(replica.connection, site: stored.site, stored.version).omitted(stored, in: replica.catalog).isEmpty else { return .no }
+            guard try ThinVersions(replica.connection, site: stored.site, stored.version).omitted(stored, in: replica.catalog).isEmpty
+            else { return .no }
         } catch let error as StoreError {
             throw error
         } catch {

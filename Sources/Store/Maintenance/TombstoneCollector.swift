@@ -32,7 +32,10 @@ struct TombstoneCollector {
         for table in replica.catalog.tables.sorted(by: { $0.id < $1.id }) where table.id >= pass.place.table {
             guard let retention = table.retention else { continue }
             // Older versions that arrive after a deletion is forgotten would be refused for good.
-            if replica.options.awaitsCatchUp ? catchUp.isCatchingUp(retention: retention.duration, replica.options) : pass.areGapsShrinking { continue }
+            if replica.options.awaitsCatchUp ? catchUp.isCatchingUp(retention: retention.duration, replica.options) : pass.areGapsShrinking
+            {
+                continue
+            }
             if table.id > pass.place.table { pass.place = (table.id, [], 0) }
             do throws(StoreError) {
                 budget -= try collect(table, retention, &pass, limit: budget, replica, owner)
@@ -51,7 +54,8 @@ struct TombstoneCollector {
     }
 
     private mutating func beginPass(_ replica: ReplicaState) -> TombstonePass {
-        let missing = replica.ledger.mayHaveGaps ? replica.ledger.actors.reduce(UInt64(0)) { $0 &+ (replica.ledger[$1]?.gaps.count ?? 0) } : 0
+        let missing =
+            replica.ledger.mayHaveGaps ? replica.ledger.actors.reduce(UInt64(0)) { $0 &+ (replica.ledger[$1]?.gaps.count ?? 0) } : 0
         // A gap that stays must not keep all tombstones for ever.
         var pass = TombstonePass(areGapsShrinking: missing > 0 && missing < missingVersions)
         missingVersions = missing > 0 ? missing : .max
@@ -75,7 +79,10 @@ struct TombstoneCollector {
     }
 
     /// Returns how many tombstones it looked at: fewer than `limit` when the table is through.
-    private func collect(_ table: Table, _ retention: TableRetention, _ pass: inout TombstonePass, limit: Int, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) -> Int {
+    private func collect(
+        _ table: Table, _ retention: TableRetention, _ pass: inout TombstonePass, limit: Int, _ replica: ReplicaState,
+        _ owner: some TransactionOwner
+    ) throws(StoreError) -> Int {
         // Before there is a tombstone, so that a mistake is told early.
         let isChosen = try retention.filter?.chooser(replica.connection)
         let allowance = (retention.isByRule ? replica.options.tombstonesPerPass ?? .max : .max) - pass.place.removed

@@ -178,7 +178,8 @@ extension ApplyBatch {
         guard replica.crashGuard.admit(GuardedWork(table: kept.table.name, key: kept.change.key)) else { return }
         let rows = HeldRows(clocks: replica.clocks)
         guard
-            let stored = try Bookkeeping.readVersion(replica.connection, site: kept.site, kept.version, actor: replica.sites.actors[kept.site]),
+            let stored = try Bookkeeping.readVersion(
+                replica.connection, site: kept.site, kept.version, actor: replica.sites.actors[kept.site]),
             let id = ChunkID(
                 actor: stored.actor, version: kept.version, sequences: 0...stored.lastSequence, lastSequence: stored.lastSequence)
         else { return }

@@ -2,7 +2,9 @@ import PatinaProtocol
 
 extension PauseState {
     /// See `Store.tableSpreads`.
-    mutating func tableSpreads(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (tables: [TableSpread], waitingVersions: Int) {
+    mutating func tableSpreads(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> (
+        tables: [TableSpread], waitingVersions: Int
+    ) {
         var spreads = SortedDictionary<String, TableSpread>()
         for table in catalog.tables where table.name != PauseSwitches.table { spreads[folded(table.name)] = TableSpread(name: table.name) }
         let states = resumed.map { ($0, TableSpread.State.resuming) } + thrown.map { ($0.table, .paused($0)) }

@@ -1,7 +1,6 @@
 import CSQLite
 import PatinaProtocol
 
-
 /// Keeps a reading connection in one snapshot, so that a statement runs with the schema for which it was admitted: SQLite compiles it
 /// anew, without asking, when that has changed.
 final class SchemaHold {

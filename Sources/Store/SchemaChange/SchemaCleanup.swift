@@ -129,7 +129,8 @@ struct SchemaCleanup {
         let packed = PackedKey.encode(key)
         let standIn = HashedKey.make(hash: HashedKey.hash(of: packed))
         guard let tombstone = try clocks.readTombstone(table, standIn, 0..<standIn.count), let origin = tombstone.sentinel,
-            let stored = try Bookkeeping.readVersion(connection, site: origin.site, origin.version, actor: replica.sites.actors[origin.site])
+            let stored = try Bookkeeping.readVersion(
+                connection, site: origin.site, origin.version, actor: replica.sites.actors[origin.site])
         else { return }
         let deletion = RowChange(
             table: 0, key: packed, causalLength: tombstone.causalLength,

@@ -160,7 +160,8 @@ struct CopyInstaller {
         guard let stored = try Bookkeeping.readVersion(replica.connection, site: site, version, actor: replica.sites.actors[site]),
             KeyPages.isHead(stored.keys), first <= stored.lastSequence
         else { throw MalformedInput("a page of keys belongs to no version") }
-        try KeyPages.insert(replica.connection, id: Bookkeeping.versionID(site, version), first: first, keys: try keyList(reader.readBytes()))
+        try KeyPages.insert(
+            replica.connection, id: Bookkeeping.versionID(site, version), first: first, keys: try keyList(reader.readBytes()))
     }
 
     private func table(_ id: Int64) throws(MalformedInput) -> Table {

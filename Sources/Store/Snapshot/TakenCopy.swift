@@ -78,7 +78,10 @@ final class TakenCopy {
         let (connection, known) = (target.replica.connection, stages[waiting.table])
         let (stage, prefix, sites) = try target.writeCopy(head) { () throws(StoreError) -> (StagedTable, String, [Int]) in
             var installer = try CopyInstaller(head, spool, sites: self.sites, into: target.replica)
-            let prefix = if let given = self.prefix { given } else { "\(StagedTable.prefix)\(try SchemaEditor(target.replica).nextCleanupNumber())_" }
+            let prefix =
+                if let given = self.prefix { given } else {
+                    "\(StagedTable.prefix)\(try SchemaEditor(target.replica).nextCleanupNumber())_"
+                }
             let table = installer.table(at: waiting.table)
             var stage = if let known { known } else { try StagedTable(named: "\(prefix)\(waiting.table)", for: table, connection) }
             if known == nil { try target.replica.reloadCatalog() } else { try stage.checkFit(target.replica.catalog, connection) }

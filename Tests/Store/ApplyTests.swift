@@ -344,7 +344,7 @@ struct ApplyTests {
         other.take(stale[stale.count - 1])
         let last = UInt64(stale.count)
         func written() throws -> IntervalSet {
-            try Bookkeeping.readComplete(other.connection, site: try #require(other.sites.ordinal(of: writer.actor)))
+            try Bookkeeping.readComplete(other.connection, site: try #require(other.replica.sites.ordinal(of: writer.actor)))
         }
         let before = other.connection.writtenRows
         other.take(stale[0])

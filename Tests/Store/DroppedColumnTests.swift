@@ -325,7 +325,7 @@ struct DroppedColumnTests {
             try peer.finishUpkeep()
             reader.take(try peer.serve([.versions(writer.actor, 1...1)]).chunks)
             // What memory counts as here is in the database.
-            #expect(try VersionLedger(reader.connection, reader.sites) == reader.ledger, "\(column)")
+            #expect(try VersionLedger(reader.connection, reader.replica.sites) == reader.ledger, "\(column)")
             try reader.expectSound()
         }
         #expect(try reader.text("SELECT x, y, z FROM t") == ["x|y|z"])

@@ -17,7 +17,7 @@ struct FoundByRowsTests {
         other.take(versions[0])
         #expect(throws: StoreError.interrupted) {
             try other.write(changesMemory: true) { () throws(StoreError) in
-                other.ledger.apply(.completed(writer.actor, versions: 2...2))
+                other.replica.ledger.apply(.completed(writer.actor, versions: 2...2))
                 other.connection.rollBack()
                 sqlite3_progress_handler(other.connection.handle, 1, { _ in 1 }, nil)
                 throw .interrupted
@@ -55,7 +55,7 @@ struct FoundByRowsTests {
         #expect(other.ledger[writer.actor]?.complete.ranges == [1...3, 5...6])
         other.take(versions[7])
         #expect(try ranges() == [])
-        #expect(other.unwritten.foundByRow == 6)
+        #expect(other.replica.unwritten.foundByRow == 6)
         // A range without rows goes past versions that have some: theirs are written with it.
         let empty = EmptyVersions(actor: writer.actor, versions: 20...21)
         other.take([], [empty])
@@ -71,7 +71,7 @@ struct FoundByRowsTests {
         // A failure takes back what was noted of the ranges as well.
         #expect(throws: StoreError.self) {
             try other.write(changesMemory: true) { () throws(StoreError) in
-                try other.unwritten.writeFoundByRows(other.books)
+                try other.replica.unwritten.writeFoundByRows(other.replica.books)
                 throw .interrupted
             }
         }
@@ -99,12 +99,12 @@ struct FoundByRowsTests {
         for number in 1...9 { versions.append(try writer.run("INSERT OR REPLACE INTO t VALUES (1, 'v', \(number))").chunks) }
         // The first two are missing, so that the range does not begin with the first version; it is written up to the fifth.
         for index in 2...4 { other.take(versions[index]) }
-        try other.write { () throws(StoreError) in try other.unwritten.writeFoundByRows(other.books) }
+        try other.write { () throws(StoreError) in try other.replica.unwritten.writeFoundByRows(other.replica.books) }
         for index in 5...8 { other.take(versions[index]) }
         #expect(try other.text("SELECT first || '-' || last FROM __patina_ledger WHERE site = 1") == ["3-5"])
         other.close()
         other = try harness.store(2)
-        #expect(other.unwritten.foundByRow == 4)
+        #expect(other.replica.unwritten.foundByRow == 4)
         while try other.maintain(.keyLists) {}
         #expect(other.ledger[writer.actor]?.complete.ranges == [3...9])
         try other.expectSound()

@@ -191,12 +191,12 @@ import Testing
                 for (index, value) in row.enumerated() { try insert.bind(Int32(index + 1), value) }
                 try insert.run()
             }
-            try other.reloadCatalog()
+            try other.replica.reloadCatalog()
             #expect(other.heldValues == 2)
         }
         other.take(try writer.run("UPDATE t SET a = 3, b = '08'").chunks)
         #expect(try other.text("SELECT * FROM t") == ["1|3", "2|3"])
-        other.upkeepState.schemaChanged()
+        other.replica.upkeepState.schemaChanged()
         try other.finishUpkeep()
         #expect(other.heldValues == 0)
         // One of the old name is another column.

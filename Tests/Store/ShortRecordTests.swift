@@ -61,7 +61,7 @@ struct ShortRecordTests {
         defer { for store in [writer, peer] { store.close() } }
         try writer.connection.execute("CREATE TABLE local (v)")
         try writer.connection.execute("CREATE TRIGGER copies AFTER INSERT ON local BEGIN INSERT INTO archive SELECT * FROM t; END")
-        try writer.reloadCatalog()
+        try writer.replica.reloadCatalog()
         peer.take(try writer.run("INSERT INTO local VALUES (1)").chunks)
         #expect(try peer.text("SELECT state FROM archive ORDER BY id") == ["new", "new", "NULL"])
     }

@@ -145,7 +145,7 @@ extension Store {
                     result.append(
                         ClockedCell(
                             table: table.name, key: hexadecimal(key), column: "-1", value: .null, columnVersion: clock.causalLength,
-                            version: sentinel.version, site: sites.actors[sentinel.site].hexadecimal, causalLength: clock.causalLength,
+                            version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal, causalLength: clock.causalLength,
                             sequence: sentinel.sequence, timestamp: try timestamp(sentinel.site, sentinel.version)))
                 }
                 for cell in clock.cells {
@@ -153,7 +153,7 @@ extension Store {
                         ClockedCell(
                             table: table.name, key: hexadecimal(key), column: table.columns[cell.column].name,
                             value: row[1 + table.keyColumns.count + cell.column], columnVersion: cell.columnVersion, version: cell.version,
-                            site: sites.actors[cell.site].hexadecimal, causalLength: clock.causalLength, sequence: cell.sequence,
+                            site: replica.sites.actors[cell.site].hexadecimal, causalLength: clock.causalLength, sequence: cell.sequence,
                             timestamp: try timestamp(cell.site, cell.version)))
                 }
             }
@@ -164,7 +164,7 @@ extension Store {
                 result.append(
                     ClockedCell(
                         table: table.name, key: hexadecimal(key), column: "-1", value: .null, columnVersion: tombstone.causalLength,
-                        version: sentinel.version, site: sites.actors[sentinel.site].hexadecimal, causalLength: tombstone.causalLength,
+                        version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal, causalLength: tombstone.causalLength,
                         sequence: sentinel.sequence, timestamp: try timestamp(sentinel.site, sentinel.version)))
             }
         }
@@ -177,8 +177,8 @@ extension Store {
         for row in try rows("SELECT key FROM \(quoted(table.tombstoneTable))") {
             if case .blob(let key) = row[0] { keys.insert(key) }
         }
-        for entry in overlay.entries where entry.kind == .tombstone && entry.table == table.id {
-            keys.insert(Array(overlay.bytes[entry.key]))
+        for entry in replica.overlay.entries where entry.kind == .tombstone && entry.table == table.id {
+            keys.insert(Array(replica.overlay.bytes[entry.key]))
         }
         return Array(keys)
     }

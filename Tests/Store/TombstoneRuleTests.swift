@@ -132,14 +132,14 @@ struct TombstoneRuleTests {
         try insertAndDelete(cluster)
         cluster.wait(hours: 101)
         // As after a start with the rules, where there were none.
-        cluster[0].maintenance.openedAt = cluster.harness.clock.nanoseconds
+        cluster[0].tombstones.openedAt = cluster.harness.clock.nanoseconds
         #expect(try collect(cluster[0]) == [3, 1, 1])
         // Nothing is left of the insertion when sync brings the row.
         _ = try plain[1].run("INSERT INTO short VALUES ('tmp-9', 1)")
         #expect(try refusals(cluster[0], plain[1].run("UPDATE short SET v = 2").chunks) == [])
         // The next start does not begin the time anew.
         cluster.wait(hours: 11)
-        cluster[0].maintenance.openedAt = cluster.harness.clock.nanoseconds
+        cluster[0].tombstones.openedAt = cluster.harness.clock.nanoseconds
         // The insertion is missing: the first pass takes the store for one that catches up, the second sees that the gap stays.
         #expect(try collect(cluster[0]) == [3, 1, 1])
         #expect(try collect(cluster[0]) == [1, 1, 1])

@@ -141,7 +141,8 @@ final class MergeBacklog {
         let oldest = try connection.prepareUncached(
             """
             SELECT site, version, sum(length(body)) FROM __patina_chunks AS c
-            WHERE site <> \(replica.ownSite) AND NOT EXISTS (SELECT 1 FROM __patina_waiting AS w WHERE w.site = c.site AND w.version = c.version)
+            WHERE site <> \(replica.ownSite)
+            AND NOT EXISTS (SELECT 1 FROM __patina_waiting AS w WHERE w.site = c.site AND w.version = c.version)
             GROUP BY site, version ORDER BY max(timestamp), site, version
             """)
         while excess > 0, try oldest.step() {

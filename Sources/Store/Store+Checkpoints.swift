@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Pages of the write-ahead log from which on somebody should move them: 4 MB. A longer log makes reads slower and opening longer.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Brings the clocks that local versions left in their logs into their tables

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// The cluster in which a node starts: the one that was chosen last, by `choose(cluster:configured:)` or by a change of `configured`.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// For the status. These sentences have no keys or values, because clients without rights to the table can read them.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Keeps all changes from now on, for programs that follow them (`Subscriptions.followChanges`), until nobody has asked for a week.

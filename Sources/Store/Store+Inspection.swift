@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// The replicated tables, and their columns outside of the key as `table.column`.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a store does when nobody waits for it.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
 extension Store {

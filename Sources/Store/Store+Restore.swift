@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Replaces everything in an empty database by a snapshot, in one transaction. Actor, generation and members stay ours.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension Store {
     /// Runs the statements in order as one transaction. If any fails, nothing has happened.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What one step of `Store.upkeep` did.
 public struct StoreUpkeep: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// A request to the HTTP API.
 package struct AgentRequest: Hashable, Sendable {

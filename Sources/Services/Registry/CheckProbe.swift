@@ -1,6 +1,6 @@
 import PatinaAccess
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 

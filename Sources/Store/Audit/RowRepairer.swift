@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Replaces a row and its clock with the state that an audit has found on most other nodes.
 struct RowRepairer {

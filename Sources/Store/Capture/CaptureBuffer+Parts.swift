@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension CaptureBuffer {
     /// Cuts the events into parts of at least `size`, but for the last one, so that no two parts have a row in common.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What is known of the tombstones of a table that were removed.
 struct CollectedTombstones {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Rewrites what a node has written since its database was cloned as a new version, whose number the clone cannot have used.
 ///

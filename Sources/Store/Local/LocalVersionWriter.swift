@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Turns the changes that a local transaction has captured into a version: it writes the row clocks and the key list, and builds the chunks
 /// for broadcast. It works inside the open transaction, right before the commit.

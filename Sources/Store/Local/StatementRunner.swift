@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Compiles and runs a client's statements inside the open write transaction, under the limits and access rights that apply to clients.
 ///

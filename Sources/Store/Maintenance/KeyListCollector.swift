@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Deletes the key lists of versions that later versions have completely overwritten. Such a version is served as empty from then on.
 ///

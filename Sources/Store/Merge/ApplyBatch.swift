@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// One `apply` operation on its way: works within an open transaction and changes the store's ledger as it goes. When the transaction
 /// fails, the store reads its memory anew.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Merges deferred versions from the `MergeBacklog` after the schema has changed or a table was resumed.
 struct DeferredVersionMerger<Owner: TransactionOwner> {

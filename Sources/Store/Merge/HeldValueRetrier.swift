@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Applies held values and rows again when their table may accept them: after a table rebuild, and in background passes.
 struct HeldValueRetrier {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The versions that have arrived but cannot be merged yet, and the limits on them.
 ///

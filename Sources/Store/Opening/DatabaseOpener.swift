@@ -1,6 +1,6 @@
 import CSQLite
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// The steps of opening a database that come before a `Store` exists: it configures the connection, creates or migrates Patina's tables,
 /// establishes the identity and loads the catalog.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Repairs clock records and key lists after rowids have changed.
 ///

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension PauseState {
     /// See `Store.tableSpreads`.

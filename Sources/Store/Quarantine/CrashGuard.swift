@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// How a store merges after earlier merges have crashed the process.
 package struct MergePolicy: Hashable, Sendable {

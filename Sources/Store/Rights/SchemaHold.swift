@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Keeps a reading connection in one snapshot, so that a statement runs with the schema for which it was admitted: SQLite compiles it
 /// anew, without asking, when that has changed.

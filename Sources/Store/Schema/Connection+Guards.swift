@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a guard keeps other programs from.
 enum GuardedEvent: String, CaseIterable {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Works through the jobs in `__patina_cleanup`, one short transaction at a time: it empties dropped tables, removes dropped columns from
 /// clock records, and looks for the rows that tombstones with a `HashedKey` refer to.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Changes replicated tables together with their clock tables, guards and bookkeeping, inside the open transaction.
 ///

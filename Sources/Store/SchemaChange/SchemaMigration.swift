@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Brings the database in line with a set of schema files: it plans the changes, and applies the plan in one transaction.
 struct SchemaMigration {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Writes a received snapshot into the database: staged rows in short transactions, and the final replacement of all rows in one.
 struct SnapshotTransaction {

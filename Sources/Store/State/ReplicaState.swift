@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// What the writing connection keeps in memory about its database: the catalog, the version ledger, the clocks and the identity.
 ///

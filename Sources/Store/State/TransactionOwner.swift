@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Runs write transactions for a component that needs several of them, or that decides by itself whether it needs one.
 ///

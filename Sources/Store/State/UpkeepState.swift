@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Where a pass over the waiting versions stands. They are tried in the order in which they were written: where deletions are forgotten, a
 /// row that was deleted and inserted anew is told from its former self by that alone.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Catalog {
     /// See `Store.contentFingerprint`.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What is checked: what an open store knows of its database, or what was read from a file.
 struct CheckedDatabase {

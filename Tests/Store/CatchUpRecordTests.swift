@@ -116,6 +116,8 @@ import Testing
         guard case .answer(let answer)? = reader.read(ReadRequest(audit: .examine(question))).audit else { throw StoreError.closed }
         #expect(answer.doubts.map(\.reason) == (age > 50 ? [.forgotten] : []))
         let absent = AuditedRow(key: key, causalLength: 0, cells: [], sentinel: nil)
-        #expect(try RowRepairer(replica: story.store.replica).repair("t", present: absent.stamp, row, story.store) == (age > 50 ? .unproven(.forgotten) : .repaired(nil)))
+        #expect(
+            try RowRepairer(replica: story.store.replica).repair("t", present: absent.stamp, row, story.store)
+                == (age > 50 ? .unproven(.forgotten) : .repaired(nil)))
     }
 }

@@ -145,7 +145,8 @@ extension Store {
                     result.append(
                         ClockedCell(
                             table: table.name, key: hexadecimal(key), column: "-1", value: .null, columnVersion: clock.causalLength,
-                            version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal, causalLength: clock.causalLength,
+                            version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal,
+                            causalLength: clock.causalLength,
                             sequence: sentinel.sequence, timestamp: try timestamp(sentinel.site, sentinel.version)))
                 }
                 for cell in clock.cells {
@@ -164,7 +165,8 @@ extension Store {
                 result.append(
                     ClockedCell(
                         table: table.name, key: hexadecimal(key), column: "-1", value: .null, columnVersion: tombstone.causalLength,
-                        version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal, causalLength: tombstone.causalLength,
+                        version: sentinel.version, site: replica.sites.actors[sentinel.site].hexadecimal,
+                        causalLength: tombstone.causalLength,
                         sequence: sentinel.sequence, timestamp: try timestamp(sentinel.site, sentinel.version)))
             }
         }

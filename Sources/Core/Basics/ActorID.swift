@@ -8,6 +8,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
     /// The last eight bytes, big endian.
     public let low: UInt64
 
+    @inlinable
     public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
@@ -68,6 +69,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
         return groups.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "-")
     }
 
+    @inlinable
     public static func < (left: ActorID, right: ActorID) -> Bool {
         left.high != right.high ? left.high < right.high : left.low < right.low
     }

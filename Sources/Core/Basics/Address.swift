@@ -9,6 +9,7 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
     public let low: UInt64
     public let port: UInt16
 
+    @inlinable
     public init(high: UInt64, low: UInt64, port: UInt16) {
         self.high = high
         self.low = low
@@ -16,11 +17,13 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
     }
 
     /// An IPv4 address from its 32 bits.
+    @inlinable
     public init(ipv4: UInt32, port: UInt16) {
         self.init(high: 0, low: 0x0000_FFFF_0000_0000 | UInt64(ipv4), port: port)
     }
 
     /// The 32 bits of an IPv4 address; nil for IPv6.
+    @inlinable
     public var ipv4: UInt32? {
         high == 0 && low >> 32 == 0xFFFF ? UInt32(truncatingIfNeeded: low) : nil
     }
@@ -90,6 +93,10 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
         }
     }
 
+    @inlinable
+    public static func == (left: Address, right: Address) -> Bool { left.low == right.low && left.port == right.port && left.high == right.high }
+
+    @inlinable
     public static func < (left: Address, right: Address) -> Bool {
         (left.high, left.low, left.port) < (right.high, right.low, right.port)
     }

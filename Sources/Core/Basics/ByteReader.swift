@@ -8,27 +8,34 @@ public struct MalformedInput: Error, Hashable, Sendable, CustomStringConvertible
 
 /// Reads the primitive encodings of `docs/reference/wire-format.md`. Never reads past the end and never traps, whatever the bytes.
 public struct ByteReader: Sendable {
-    private let bytes: ArraySlice<UInt8>
-    private var position: Int
+    @usableFromInline let bytes: ArraySlice<UInt8>
+    @usableFromInline var position: Int
 
+    @inlinable
     public init(_ bytes: [UInt8]) { self.init(bytes[...]) }
 
+    @inlinable
     public init(_ bytes: ArraySlice<UInt8>) {
         self.bytes = bytes
         position = bytes.startIndex
     }
 
+    @inlinable
     public var remaining: Int { bytes.endIndex - position }
+    @inlinable
     public var isAtEnd: Bool { remaining == 0 }
     /// What has not been read yet, without a copy.
+    @inlinable
     public var rest: ArraySlice<UInt8> { bytes[position...] }
 
+    @inlinable
     public mutating func readByte() throws(MalformedInput) -> UInt8 {
         guard position < bytes.endIndex else { throw MalformedInput("truncated: a byte is missing") }
         defer { position += 1 }
         return bytes[position]
     }
 
+    @inlinable
     public mutating func readUInt16() throws(MalformedInput) -> UInt16 {
         let slice = try read(count: 2)
         return UInt16(slice[slice.startIndex]) | UInt16(slice[slice.startIndex + 1]) << 8
@@ -42,14 +49,15 @@ public struct ByteReader: Sendable {
         try UInt64(littleEndian: read(count: 8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) })
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     public mutating func readVarint() throws(MalformedInput) -> UInt64 {
         guard position < bytes.endIndex, bytes[position] < 0x80 else { return try readLongVarint() }
         defer { position += 1 }
         return UInt64(bytes[position])
     }
 
-    private mutating func readLongVarint() throws(MalformedInput) -> UInt64 {
+    @usableFromInline
+    mutating func readLongVarint() throws(MalformedInput) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
@@ -74,19 +82,20 @@ public struct ByteReader: Sendable {
     }
 
     /// A slice of the input, without a copy.
-    @inline(__always)
+    @inlinable @inline(__always)
     public mutating func read(count: Int) throws(MalformedInput) -> ArraySlice<UInt8> {
         guard count >= 0, count <= remaining else { throw Self.truncated(count, remaining) }
         defer { position += count }
         return bytes[position..<(position + count)]
     }
 
-    @inline(never)
-    private static func truncated(_ wanted: some BinaryInteger, _ left: Int) -> MalformedInput {
+    @usableFromInline @inline(never)
+    static func truncated(_ wanted: some BinaryInteger, _ left: Int) -> MalformedInput {
         MalformedInput("truncated: \(wanted) bytes wanted, \(left) left")
     }
 
     /// Passes over `count` of the remaining bytes.
+    @inlinable
     package mutating func skip(_ count: Int) {
         precondition((0...remaining).contains(count), "only what is there is passed over")
         position += count
@@ -135,6 +144,7 @@ public struct ByteReader: Sendable {
     }
 
     /// The body of a record. Bytes that its reader leaves are fields from a later version: they are skipped.
+    @inlinable
     public mutating func readRecord() throws(MalformedInput) -> ByteReader { ByteReader(try readBytes()) }
 
     private mutating func readPort() throws(MalformedInput) -> UInt16 {

@@ -1,55 +1,61 @@
 /// Appends the primitive encodings of `docs/reference/wire-format.md` to a byte array.
 public struct ByteWriter: Sendable {
-    public private(set) var bytes: [UInt8]
+    @usableFromInline var storage: [UInt8]
+
+    @inlinable
+    public var bytes: [UInt8] { storage }
 
     public init(capacity: Int = 0) {
-        bytes = []
-        bytes.reserveCapacity(capacity)
+        storage = []
+        storage.reserveCapacity(capacity)
     }
 
-    public var count: Int { bytes.count }
+    @inlinable
+    public var count: Int { storage.count }
 
     @inlinable
     public mutating func write(_ byte: UInt8) { append(byte) }
 
     @usableFromInline
-    mutating func append(_ byte: UInt8) { bytes.append(byte) }
+    mutating func append(_ byte: UInt8) { storage.append(byte) }
 
     /// Little endian, two bytes.
     public mutating func write(_ value: UInt16) {
-        bytes.append(UInt8(truncatingIfNeeded: value))
-        bytes.append(UInt8(truncatingIfNeeded: value >> 8))
+        storage.append(UInt8(truncatingIfNeeded: value))
+        storage.append(UInt8(truncatingIfNeeded: value >> 8))
     }
 
     /// Little endian, four bytes.
     public mutating func write(_ value: UInt32) {
-        withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: value.littleEndian) { storage.append(contentsOf: $0) }
     }
 
     /// Little endian, eight bytes.
     public mutating func write(_ value: UInt64) {
-        withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: value.littleEndian) { storage.append(contentsOf: $0) }
     }
 
     /// LEB128: seven bits a byte, low bits first; 1 to 10 bytes.
     public mutating func writeVarint(_ value: UInt64) {
         var rest = value
         while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            storage.append(UInt8(truncatingIfNeeded: rest) | 0x80)
             rest >>= 7
         }
-        bytes.append(UInt8(truncatingIfNeeded: rest))
+        storage.append(UInt8(truncatingIfNeeded: rest))
     }
 
     /// ZigZag, then LEB128.
     public mutating func writeSignedVarint(_ value: Int64) { writeVarint(UInt64(bitPattern: value << 1 ^ value >> 63)) }
 
-    public mutating func write(contentsOf other: some Collection<UInt8>) { bytes.append(contentsOf: other) }
+    @inlinable
+    public mutating func write(contentsOf other: some Collection<UInt8>) { storage.append(contentsOf: other) }
 
     /// A varint length, then the bytes.
+    @inlinable
     public mutating func writeBytes(_ value: some Collection<UInt8>) {
         writeVarint(UInt64(value.count))
-        bytes.append(contentsOf: value)
+        storage.append(contentsOf: value)
     }
 
     /// UTF-8 with a varint length.
@@ -57,7 +63,7 @@ public struct ByteWriter: Sendable {
 
     /// Sixteen bytes in network order.
     public mutating func write(_ actor: ActorID) {
-        withUnsafeBytes(of: (actor.high.bigEndian, actor.low.bigEndian)) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: (actor.high.bigEndian, actor.low.bigEndian)) { storage.append(contentsOf: $0) }
     }
 
     /// Sixteen bytes in network order.
@@ -67,42 +73,50 @@ public struct ByteWriter: Sendable {
     public mutating func write(_ address: Address) {
         if let ipv4 = address.ipv4 {
             let word = 4 << 56 | UInt64(ipv4) << 24 | UInt64(address.port) << 8
-            return withUnsafeBytes(of: word.bigEndian) { bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<7])) }
+            return withUnsafeBytes(of: word.bigEndian) { storage.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<7])) }
         }
-        bytes.append(6)
+        storage.append(6)
         write(ActorID(high: address.high, low: address.low))
-        withUnsafeBytes(of: address.port.bigEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: address.port.bigEndian) { storage.append(contentsOf: $0) }
     }
 
     /// A record: a varint length, then what `body` writes. Readers skip what they do not know at its end.
+    @inlinable
     public mutating func writeRecord(_ body: (inout ByteWriter) -> Void) {
         // Written in place, behind room for a length of one byte; a longer one moves the body.
-        let start = bytes.count
-        bytes.append(0)
+        let start = storage.count
+        storage.append(0)
         body(&self)
-        let length = bytes.count - start - 1
+        let length = storage.count - start - 1
         guard length >= 0x80 else {
-            bytes[start] = UInt8(truncatingIfNeeded: length)
+            storage[start] = UInt8(truncatingIfNeeded: length)
             return
         }
-        bytes[start] = UInt8(truncatingIfNeeded: length) | 0x80
-        guard length >= 0x4000 else { return bytes.insert(UInt8(length >> 7), at: start + 1) }
+        writeLongLength(length, at: start)
+    }
+
+    @usableFromInline
+    mutating func writeLongLength(_ length: Int, at start: Int) {
+        storage[start] = UInt8(truncatingIfNeeded: length) | 0x80
+        guard length >= 0x4000 else { return storage.insert(UInt8(length >> 7), at: start + 1) }
         var rest = ByteWriter()
         rest.writeVarint(UInt64(length >> 7))
-        bytes.insert(contentsOf: rest.bytes, at: start + 1)
+        storage.insert(contentsOf: rest.bytes, at: start + 1)
     }
 
     /// Replaces a byte that was written before.
-    package mutating func replace(at index: Int, with byte: UInt8) { bytes[index] = byte }
+    @inlinable
+    package mutating func replace(at index: Int, with byte: UInt8) { storage[index] = byte }
 
     /// Takes back what was written behind the first `count` bytes.
-    package mutating func truncate(to count: Int) { bytes.removeSubrange(count...) }
+    package mutating func truncate(to count: Int) { storage.removeSubrange(count...) }
 
     /// Appends what `body` puts at the beginning of a piece of memory of `capacity` bytes; it returns how much that is.
+    @inlinable
     package mutating func write(capacity: Int, _ body: (UnsafeMutableRawBufferPointer) -> Int) {
         withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 8) { buffer in
             let count = body(buffer)
-            bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+            storage.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
         }
     }
 }

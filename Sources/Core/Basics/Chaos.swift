@@ -2,8 +2,9 @@
 ///
 /// Where nothing is on, and in an agent nothing ever is, a point costs the test of a bit. Each point draws from a random stream of its
 /// own, so that another point that is on changes nothing about when this one strikes.
+@usableFromInline
 package struct Chaos: Sendable {
-    private let points: UInt64
+    @usableFromInline let points: UInt64
     private let often: UInt64
     private let fire: UInt32
     /// By the number of the point; empty where nothing is on.
@@ -24,11 +25,11 @@ package struct Chaos: Sendable {
     }
 
     /// True when what the point stands for is to happen now.
-    @inline(__always)
+    @inlinable @inline(__always)
     package mutating func point(_ point: ChaosPoint) -> Bool { points & point.bit != 0 && strikes(point) }
 
-    @inline(never)
-    private mutating func strikes(_ point: ChaosPoint) -> Bool {
+    @usableFromInline @inline(never)
+    mutating func strikes(_ point: ChaosPoint) -> Bool {
         let chance = often & point.bit == 0 ? fire : max(fire, ChaosConfiguration.oftenFire)
         guard streams[Int(point.rawValue)].chance(partsPerMillion: chance) else { return false }
         struck.append(point)

@@ -3,6 +3,7 @@
 ///
 /// After the BUGGIFY sites of FoundationDB (Zhou et al., 2021). A new point is a case with a name and a summary here, and one call of
 /// `Chaos.point` in the code.
+@usableFromInline
 package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
     // SWIM.
     case probeSkipped, probeImpatient, answerWithheld, helperBusy, newsHeldBack, gossipLate, exchangeSkipped, listSplit, suspicionLate
@@ -98,16 +99,18 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
         self = point
     }
 
-    package var bit: UInt64 { 1 << UInt64(rawValue) }
+    @inlinable
+    var bit: UInt64 { 1 << UInt64(rawValue) }
 }
 
 /// Which points are on, and how often one that is on strikes. Nothing is on unless the simulator asks: this is `package`, so that no
 /// configuration file and no user of the library can.
+@usableFromInline
 package struct ChaosConfiguration: Hashable, Sendable {
     /// One bit for each point.
-    package private(set) var points: UInt64 = 0
+    @usableFromInline package private(set) var points: UInt64 = 0
     /// Chance of each point that is on, each time that the code comes by, in millionths.
-    package var fire: UInt32 = 0
+    @usableFromInline package var fire: UInt32 = 0
     /// One bit for each point that has the chance `oftenFire` at least; all of them are on.
     package private(set) var often: UInt64 = 0
 
@@ -128,5 +131,6 @@ package struct ChaosConfiguration: Hashable, Sendable {
         self.fire = fire
     }
 
+    @inlinable @inline(__always)
     package var isOn: Bool { points != 0 && fire > 0 }
 }

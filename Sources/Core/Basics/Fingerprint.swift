@@ -6,6 +6,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
     public var high: UInt64
     public var low: UInt64
 
+    @inlinable
     public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
@@ -14,6 +15,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
     public static let zero = Fingerprint(high: 0, low: 0)
 
     /// Adds an element of a set.
+    @inlinable
     public static func += (left: inout Fingerprint, right: Fingerprint) {
         let (low, carry) = left.low.addingReportingOverflow(right.low)
         left.low = low
@@ -21,6 +23,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Takes an element of a set away.
+    @inlinable
     public static func -= (left: inout Fingerprint, right: Fingerprint) {
         let (low, borrow) = left.low.subtractingReportingOverflow(right.low)
         left.low = low
@@ -36,6 +39,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
         @usableFromInline var second: UInt64
         @usableFromInline var length: UInt64 = 0
 
+        @inlinable
         public init(seed: UInt64 = 0) {
             first = seed ^ 0x6A09_E667_F3BC_C908
             second = seed.rotated(by: 29) ^ 0xBB67_AE85_84CA_A73B
@@ -71,12 +75,14 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
 
         public mutating func combine(_ text: String) { combine(Array(text.utf8)) }
 
+        @inlinable
         public mutating func combine(_ actor: ActorID) {
             absorb(actor.high)
             absorb(actor.low)
         }
 
         /// The digest so far; more may be combined afterwards.
+        @inlinable
         public func finish() -> Fingerprint {
             let left = mixed(first ^ length)
             let right = mixed(second &+ left)

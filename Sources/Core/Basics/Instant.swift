@@ -5,21 +5,26 @@
 public struct Instant: Hashable, Sendable, Comparable, CustomStringConvertible {
     public let nanoseconds: Int64
 
+    @inlinable
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     public static let zero = Instant(nanoseconds: 0)
 
+    @inlinable
     public static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
     /// Saturates: a wait without end leads to the last instant that there is, about 292 years after the origin.
+    @inlinable
     public static func + (left: Instant, right: Duration) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return Instant(nanoseconds: overflow ? (right < .zero ? .min : .max) : sum)
     }
+    @inlinable
     public static func - (left: Instant, right: Duration) -> Instant {
         let (difference, overflow) = left.nanoseconds.subtractingReportingOverflow(right.nanoseconds)
         return Instant(nanoseconds: overflow ? (right < .zero ? .max : .min) : difference)
     }
     /// The time that passed from `right` to `left`; negative when `right` is later. Saturates.
+    @inlinable
     public static func - (left: Instant, right: Instant) -> Duration {
         let (difference, overflow) = left.nanoseconds.subtractingReportingOverflow(right.nanoseconds)
         return .nanoseconds(overflow ? (left < right ? .min : .max) : difference)
@@ -36,6 +41,7 @@ public struct Instant: Hashable, Sendable, Comparable, CustomStringConvertible {
 
 extension Duration {
     /// Whole nanoseconds, saturating at about 292 years. Without `components`, whose 128-bit division a simulation notices.
+    @inlinable
     public var nanoseconds: Int64 {
         let (high, low) = (Int64(truncatingIfNeeded: attoseconds >> 64), UInt64(truncatingIfNeeded: attoseconds))
         if high == 0 { return Int64(low / 1_000_000_000) }
@@ -50,13 +56,17 @@ extension Duration {
     }
 
     /// As the standard library's, without a call for each 128-bit multiplication; this cannot overflow.
+    @inlinable
     public static func nanoseconds(_ count: Int64) -> Duration { Duration(attoseconds: Int128(count) &* 1_000_000_000) }
 
     /// As the standard library's, which is generic and takes 400 instructions to convert the number.
+    @inlinable
     package static func * (left: Duration, right: Int) -> Duration { Duration(attoseconds: left.attoseconds * Int128(right)) }
 
+    @inlinable
     package static func / (left: Duration, right: Int) -> Duration { Duration(attoseconds: left.attoseconds / Int128(right)) }
 
     /// Whole milliseconds, rounded towards zero.
+    @inlinable
     public var milliseconds: Int64 { nanoseconds / 1_000_000 }
 }

@@ -9,8 +9,11 @@ public struct IntervalSet: Hashable, Sendable, CustomStringConvertible {
     public init() {}
     public init(_ range: ClosedRange<UInt64>) { ranges = [range] }
 
+    @inlinable
     public var isEmpty: Bool { ranges.isEmpty }
+    @inlinable
     public var min: UInt64? { ranges.first?.lowerBound }
+    @inlinable
     public var max: UInt64? { ranges.last?.upperBound }
 
     /// How many numbers are in the set, saturating at `UInt64.max`.

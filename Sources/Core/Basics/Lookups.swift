@@ -1,18 +1,16 @@
 // How actors and chunks are found: a node does it several times for each chunk of each other node.
 
 extension ActorID {
-    /// Guesses after which the actors are taken not to be random.
-    private static let guessesLimit = 8
-
     /// Where this actor stands among `count` ascending ones, or would be inserted.
     ///
     /// Actors are drawn at random, so an actor tells about where it stands, and each one that is met how far off that was.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func position(among count: Int, _ actor: (Int) -> ActorID) -> Int {
         func places(_ distance: UInt64) -> Int { Int(distance.multipliedFullWidth(by: UInt64(count)).high) }
         var (start, end) = (0, count)
         var guess = places(high)
-        for _ in 0..<(count > 16 ? Self.guessesLimit : 0) where start < end {
+        // After eight guesses the actor IDs are evidently not random.
+        for _ in 0..<(count > 16 ? 8 : 0) where start < end {
             guess = min(max(guess, start), end - 1)
             let found = actor(guess)
             if found == self { return guess }
@@ -37,15 +35,18 @@ extension ActorID {
 // seed, so every set of those needs a bound.
 
 extension ActorID {
+    @inlinable
     public func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: mixed(mixed(high ^ UInt64(truncatingIfNeeded: seed)) ^ low)) }
 }
 
 extension Fingerprint {
+    @inlinable
     public func _rawHashValue(seed: Int) -> Int { ActorID(high: high, low: low)._rawHashValue(seed: seed) }
 }
 
 extension RandomAccessCollection where Index == Int {
     /// The first index from which on `belongs` holds; the collection must be partitioned by it.
+    @inlinable
     package func partitioningIndex(where belongs: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)
         while low < high {

@@ -49,7 +49,7 @@ extension Queue: Sendable where Element: Sendable {}
 
 extension Array {
     /// Takes the elements out in order. Each is moved, where a loop would copy it and `removeAll` then destroy it.
-    @inline(__always)
+    @inlinable @inline(__always)
     package mutating func drain(_ body: (Element) throws -> Void) rethrows {
         // An array would copy what it swaps.
         if count > 1 { withUnsafeMutableBufferPointer { $0.reverse() } }

@@ -3,7 +3,7 @@
 /// Every purpose draws from a stream of its own, forked by name, so that a new consumer does not reshuffle the
 /// others. The bounded draws are our own, because those of the standard library may change between releases.
 public struct Random: RandomNumberGenerator, Sendable {
-    private var state: (UInt64, UInt64, UInt64, UInt64)
+    @usableFromInline var state: (UInt64, UInt64, UInt64, UInt64)
 
     public init(seed: UInt64) {
         var mixer = seed
@@ -22,6 +22,7 @@ public struct Random: RandomNumberGenerator, Sendable {
     /// As `fork(_:)`, for the `index`-th of several like streams.
     public func fork(_ name: String, _ index: UInt64) -> Random { fork("\(name)#\(index)") }
 
+    @inlinable
     public mutating func next() -> UInt64 {
         let result = (state.1 &* 5).rotated(by: 7) &* 9
         let shifted = state.1 << 17
@@ -35,6 +36,7 @@ public struct Random: RandomNumberGenerator, Sendable {
     }
 
     /// Uniform in `0..<bound` (Lemire's method with rejection). `bound` must be positive.
+    @inlinable
     public mutating func below(_ bound: UInt64) -> UInt64 {
         precondition(bound > 0, "a draw needs a positive bound")
         var product = next().multipliedFullWidth(by: bound)
@@ -46,9 +48,11 @@ public struct Random: RandomNumberGenerator, Sendable {
     }
 
     /// Uniform in `0..<bound`.
+    @inlinable
     public mutating func below(_ bound: Int) -> Int { Int(below(UInt64(bound))) }
 
     /// Uniform in `range`, to the nanosecond.
+    @inlinable
     public mutating func duration(in range: ClosedRange<Duration>) -> Duration {
         let low = range.lowerBound.nanoseconds
         let width = UInt64(range.upperBound.nanoseconds - low)
@@ -56,14 +60,17 @@ public struct Random: RandomNumberGenerator, Sendable {
     }
 
     /// True in `partsPerMillion` of a million draws.
+    @inlinable
     public mutating func chance(partsPerMillion: UInt32) -> Bool { below(1_000_000) < UInt64(partsPerMillion) }
 
     /// An element drawn uniformly; nil when empty.
+    @inlinable
     public mutating func element<C: RandomAccessCollection>(of collection: C) -> C.Element? {
         collection.isEmpty ? nil : collection[collection.index(collection.startIndex, offsetBy: below(collection.count))]
     }
 
     /// Fisher-Yates.
+    @inlinable
     public mutating func shuffle<T>(_ array: inout [T]) {
         guard array.count > 1 else { return }
         for index in stride(from: array.count - 1, to: 0, by: -1) { array.swapAt(index, below(index + 1)) }

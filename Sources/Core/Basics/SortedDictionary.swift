@@ -3,27 +3,32 @@
 /// Looking up takes a binary search; inserting and removing in the middle moves what follows.
 public struct SortedDictionary<Key: Comparable, Value> {
     /// In ascending order, without repetition.
-    public private(set) var keys: [Key] = []
+    @inlinable public var keys: [Key] { storedKeys }
     /// In the order of `keys`.
-    public private(set) var values: [Value] = []
+    @inlinable public var values: [Value] { storedValues }
 
+    @usableFromInline var storedKeys: [Key] = []
+    @usableFromInline var storedValues: [Value] = []
+
+    @inlinable
     public init() {}
 
     /// The value under `key`; nil when there is none. Setting nil removes it.
+    @inlinable
     public subscript(key: Key) -> Value? {
         get {
-            let index = keys.partitioningIndex { $0 >= key }
-            return index < keys.count && keys[index] == key ? values[index] : nil
+            let index = storedKeys.partitioningIndex { $0 >= key }
+            return index < storedKeys.count && storedKeys[index] == key ? storedValues[index] : nil
         }
         set {
-            let index = keys.partitioningIndex { $0 >= key }
-            let isKnown = index < keys.count && keys[index] == key
+            let index = storedKeys.partitioningIndex { $0 >= key }
+            let isKnown = index < storedKeys.count && storedKeys[index] == key
             switch newValue {
             case let value? where isKnown:
-                values[index] = value
+                storedValues[index] = value
             case let value?:
-                keys.insert(key, at: index)
-                values.insert(value, at: index)
+                storedKeys.insert(key, at: index)
+                storedValues.insert(value, at: index)
             case nil:
                 if isKnown { removeSubrange(index..<(index + 1)) }
             }
@@ -31,40 +36,48 @@ public struct SortedDictionary<Key: Comparable, Value> {
     }
 
     /// Changes the value under `key` in place; `initial` is put there first when there is none.
+    @inlinable
     package mutating func update<Result>(_ key: Key, initial: @autoclosure () -> Value, _ body: (inout Value) -> Result) -> Result {
-        let index = keys.partitioningIndex { $0 >= key }
-        if index == keys.count || keys[index] != key {
-            keys.insert(key, at: index)
-            values.insert(initial(), at: index)
+        let index = storedKeys.partitioningIndex { $0 >= key }
+        if index == storedKeys.count || storedKeys[index] != key {
+            storedKeys.insert(key, at: index)
+            storedValues.insert(initial(), at: index)
         }
-        return body(&values[index])
+        return body(&storedValues[index])
     }
 
     /// Removes the entries at these positions of `keys`.
+    @inlinable
     package mutating func removeSubrange(_ range: Range<Int>) {
-        keys.removeSubrange(range)
-        values.removeSubrange(range)
+        storedKeys.removeSubrange(range)
+        storedValues.removeSubrange(range)
     }
 }
 
 extension SortedDictionary: Sequence {
     public struct Iterator: IteratorProtocol {
-        private let entries: SortedDictionary
-        private var position = 0
+        @usableFromInline let entries: SortedDictionary
+        @usableFromInline var position = 0
 
-        fileprivate init(_ entries: SortedDictionary) { self.entries = entries }
+        @inlinable
+        init(_ entries: SortedDictionary) { self.entries = entries }
 
+        @inlinable
         public mutating func next() -> (key: Key, value: Value)? {
             guard position < entries.count else { return nil }
             defer { position += 1 }
-            return (entries.keys[position], entries.values[position])
+            return (entries.storedKeys[position], entries.storedValues[position])
         }
     }
 
+    @inlinable
     public func makeIterator() -> Iterator { Iterator(self) }
+    @inlinable
     public var underestimatedCount: Int { count }
-    public var count: Int { keys.count }
-    public var isEmpty: Bool { keys.isEmpty }
+    @inlinable
+    public var count: Int { storedKeys.count }
+    @inlinable
+    public var isEmpty: Bool { storedKeys.isEmpty }
 }
 
 extension SortedDictionary: Equatable where Value: Equatable {}

@@ -34,9 +34,11 @@ public struct Member: Hashable, Sendable {
         /// It said goodbye.
         case left
 
+        @inlinable
         public static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
 
         /// True while the member takes part: it is sent broadcasts and synced with.
+        @inlinable
         public var isPresent: Bool {
             switch self {
             case .alive, .suspect: true

@@ -59,6 +59,7 @@ public struct MemberAttributes: Hashable, Sendable {
         self.bytes = Array(bytes)
     }
 
+    @inlinable
     public var isEmpty: Bool { bytes.isEmpty }
 
     /// Whether these are the bytes that somebody tells. Eight at a time: every list tells those of every member.

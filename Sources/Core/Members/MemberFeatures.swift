@@ -2,18 +2,21 @@
 public struct MemberFeatures: OptionSet, Hashable, Sendable {
     public let rawValue: UInt64
 
+    @inlinable
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Passes chunks on by the routes that they carry.
-    package static let routes = MemberFeatures(rawValue: 1 << 0)
+    @inlinable package static var routes: MemberFeatures { MemberFeatures(rawValue: 1 << 0) }
     /// Reads packed lists of members.
-    package static let packedLists = MemberFeatures(rawValue: 1 << 1)
+    @inlinable package static var packedLists: MemberFeatures { MemberFeatures(rawValue: 1 << 1) }
     /// Finds the actors in which two ledgers differ by sketches.
-    package static let sketches = MemberFeatures(rawValue: 1 << 2)
+    @inlinable package static var sketches: MemberFeatures { MemberFeatures(rawValue: 1 << 2) }
     /// Reads what is compressed.
-    package static let compression = MemberFeatures(rawValue: 1 << 3)
+    @inlinable package static var compression: MemberFeatures { MemberFeatures(rawValue: 1 << 3) }
+    /// Sends and receives snapshots. The engine sets this, because its store has to carry out each `CopyTask`.
+    @inlinable package static var copies: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
     /// Tells how it is, and knows it of the others. For an engine that sends `Errand.report`.
-    package static let conditions = MemberFeatures(rawValue: 1 << 6)
+    @inlinable package static var conditions: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
 
     /// What the machines of this build can do, whichever engine runs them.
     package static let core: MemberFeatures = [.routes, .packedLists, .sketches]

@@ -5,10 +5,16 @@ public struct MemberRecord: Hashable, Sendable {
     // Last, because what stands behind a record in a table uses the rest of its last word.
     public var address: Address
 
+    @inlinable
     public init(actor: ActorID, address: Address, generation: UInt64) {
         self.actor = actor
         self.address = address
         self.generation = generation
+    }
+
+    @inlinable
+    public static func == (left: MemberRecord, right: MemberRecord) -> Bool {
+        left.actor == right.actor && left.generation == right.generation && left.address == right.address
     }
 }
 

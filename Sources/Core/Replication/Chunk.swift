@@ -40,6 +40,7 @@ public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
     public let lastSequence: UInt64
 
     /// Nil unless `version >= 1` and `sequences` ends at or before `lastSequence`.
+    @inlinable
     public init?(actor: ActorID, version: UInt64, sequences: ClosedRange<UInt64>, lastSequence: UInt64) {
         guard version >= 1, sequences.upperBound <= lastSequence else { return nil }
         self.actor = actor
@@ -49,8 +50,13 @@ public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
     }
 
     /// True when the chunk is the whole version.
+    @inlinable
     public var isComplete: Bool { sequences == 0...lastSequence }
 
+    @inlinable
+    public static func == (left: ChunkID, right: ChunkID) -> Bool { left.version == right.version && left.actor == right.actor && left.sequences == right.sequences && left.lastSequence == right.lastSequence }
+
+    @inlinable
     public static func < (left: ChunkID, right: ChunkID) -> Bool {
         if left.actor != right.actor { return left.actor < right.actor }
         return (left.version, left.sequences.lowerBound, left.sequences.upperBound, left.lastSequence)
@@ -72,9 +78,11 @@ public struct EmptyVersions: Hashable, Sendable {
 }
 
 extension ChunkID {
+    @inlinable
     public func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: mixed(digest ^ UInt64(truncatingIfNeeded: seed))) }
 
     /// The same in every process.
+    @inlinable
     package var digest: UInt64 {
         mixed(mixed(mixed(actor.high ^ version) ^ actor.low) ^ sequences.lowerBound ^ sequences.upperBound.rotated(by: 32))
     }

@@ -12,12 +12,13 @@ public struct VersionLedger: Hashable, Sendable {
     /// `LedgerEntry.contiguous` of each.
     private var contiguous: [UInt64] = []
     /// The entries of which there is more to say than that.
-    private var details = SortedDictionary<ActorID, LedgerEntry>()
+    @usableFromInline var details = SortedDictionary<ActorID, LedgerEntry>()
     /// The fingerprint's low halves, summed up by bucket of actors. Empty until anything is known.
     private var buckets: [UInt64] = []
     /// Digest of everything known; equal ledgers have equal fingerprints.
     public private(set) var fingerprint = Fingerprint.zero
     /// Actors of which more is known than the versions from 1 on, in ascending order.
+    @inlinable
     package var scattered: [ActorID] { details.keys }
 
     public typealias Entry = LedgerEntry
@@ -92,6 +93,7 @@ public struct VersionLedger: Hashable, Sendable {
     }
 
     /// False when no actor has a gap.
+    @inlinable
     public var mayHaveGaps: Bool { !details.isEmpty }
 
     /// Whether all that `other` has is here, in part or complete.

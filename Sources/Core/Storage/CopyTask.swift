@@ -1,8 +1,3 @@
-extension MemberFeatures {
-    /// Gives and takes copies of the database. It is the engine that says so, because its store has to carry out a `CopyTask`.
-    package static let copies = MemberFeatures(rawValue: 1 << 5)
-}
-
 /// What giving or taking a copy asks of a store (`docs/internals/snapshot-transfer.md`). A store keeps one copy that it has made, and one
 /// that it is given.
 ///

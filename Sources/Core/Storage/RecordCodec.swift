@@ -26,6 +26,7 @@ extension ByteWriter {
         writeVarint(range.upperBound - range.lowerBound)
     }
 
+    @inlinable
     package mutating func writeList<Element>(_ list: [Element], _ write: (inout ByteWriter, Element) -> Void) {
         writeVarint(UInt64(list.count))
         for element in list { write(&self, element) }

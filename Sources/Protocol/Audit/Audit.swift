@@ -48,6 +48,10 @@ struct Audit: Sendable {
     /// The session that is used, and what it waits for.
     private(set) var session: SessionID?
     var step = Step.surveying
+    /// The session's server has been asked about the current suspects.
+    private var hasVoted = false
+    /// Numbers the tasks for the local store.
+    private var serial: UInt64 = 0
     private(set) var slicesLeft = 0
     private var place = AuditPlace()
     /// Keys of the present slice that were suspects: those that still differ would be found again and again.
@@ -96,6 +100,7 @@ struct Audit: Sendable {
     mutating func begin(_ session: SessionID) {
         self.session = session
         slicesLeft = Self.slices
+        hasVoted = false
         for index in suspects.indices { suspects[index].sessions += 1 }
         let count = suspects.count
         suspects.removeAll { $0.sessions > Self.sessionLimit }
@@ -284,5 +289,125 @@ struct Audit: Sendable {
 
     func checkInvariants() {
         precondition(suspects.count + decisions.count <= Self.suspectLimit, "suspects of the audit are within their bound")
+    }
+}
+
+// MARK: - The exchange on a session
+
+extension Audit {
+    /// What `Sync` has to do next on the audit's session.
+    enum Action {
+        /// Call `advance`.
+        case advance
+        case askStore(AuditTask, serial: UInt64)
+        case askPeer(AuditQuestion)
+        /// Close the session.
+        case finish
+    }
+
+    /// True if votes are missing, or if an operator is waiting for the rest of the pass.
+    var needsAnotherSession: Bool { !suspects.isEmpty || isStaying || isHurried }
+
+    /// A member that has not voted on some suspect row yet.
+    func nextVoter(among members: MemberTable, _ isAvailable: (ActorID) -> Bool) -> MemberRecord? {
+        suspects.isEmpty ? nil : members.first { needsVote(of: $0.actor) && isAvailable($0.actor) }
+    }
+
+    /// Starts the repairs that have enough votes, then the session's next exchange.
+    ///
+    /// - Parameter isOverdue: the session has reached its time limit.
+    mutating func advance(own: ActorID, server: ActorID, isOverdue: Bool, context: NodeContext) -> [Action] {
+        var actions: [Action] = []
+        // Deciding at every step matters because fewer votes are needed once a member has gone.
+        let decided = decide(own: own, others: context.members.count - 1) { context.ledger.isComplete($0.actor, $0.version) }
+        for decision in decided {
+            actions.append(askStore(decision.task))
+            decisions[serial] = decision
+        }
+        guard !isOverdue else { return actions + [.finish] }
+        if !hasVoted {
+            hasVoted = true
+            if let question = question(for: server) { return actions + [.askPeer(question)] }
+        }
+        if waitForStore() { return actions }
+        guard let slice = nextSlice() else { return actions + [.finish] }
+        return actions + [askStore(slice)]
+    }
+
+    private mutating func askStore(_ task: AuditTask) -> Action {
+        serial += 1
+        return .askStore(task, serial: serial)
+    }
+
+    /// Handles the result of a task, which is nil if the store failed. Returns nil if the session has nothing to do.
+    mutating func storeAnswered(_ result: AuditResult?, serial: UInt64, now: Instant) -> Action? {
+        if let decision = decisions.removeValue(forKey: serial) {
+            settled(decision, result)
+            return isWaiting && decisions.isEmpty ? .advance : nil
+        }
+        // The task belongs to a session that has ended.
+        guard serial == self.serial, session != nil else { return nil }
+        switch (step, result) {
+        case (.surveying, .survey(let survey?)):
+            step = .asking(survey, nil)
+            return .askPeer(survey.question)
+        case (.surveying, .survey(nil)):
+            finishPass(now: now)
+            return .finish
+        case (.comparing(let survey, let theirs), .answer(let ours)):
+            compare(ours, theirs, survey)
+            // The server has not voted on the suspects that were just found.
+            hasVoted = false
+            return .advance
+        default: return .finish
+        }
+    }
+
+    /// Keeps the server's rows until the end of its response.
+    mutating func peerAnswered(_ answer: AuditAnswer) {
+        switch step {
+        case .asking(let survey, _): step = .asking(survey, answer)
+        case .voting(let question, _): step = .voting(question, answer)
+        case .surveying, .comparing: break
+        }
+    }
+
+    /// Handles the end of the server's response.
+    mutating func peerFinished(_ server: ActorID) -> Action {
+        switch step {
+        case .asking(let survey, let answer?):
+            guard !answer.ranges.isEmpty else {
+                passed(survey)
+                return .advance
+            }
+            var question = survey.question
+            let differing = Set(answer.ranges.map(\.index))
+            for index in question.ranges.indices where differing.contains(index) { question.ranges[index].digest = AuditRange.unknownDigest }
+            step = .comparing(survey, answer)
+            return askStore(.examine(question))
+        case .voting(let question, let answer?):
+            count(answer, to: question, by: server)
+            return .advance
+        // A server of an older release does not know the question and sends no rows.
+        case .asking, .voting, .surveying, .comparing: return .finish
+        }
+    }
+}
+
+extension AuditSurvey {
+    /// Asks for the rows of the surveyed ranges whose digests differ.
+    fileprivate var question: AuditQuestion {
+        var question = AuditQuestion(table: table, shape: shape)
+        question.ranges = ranges
+        return question
+    }
+}
+
+extension AuditQuestion {
+    /// The question without the single rows that consist of versions which this node lacks.
+    func answerable(with ledger: VersionLedger) -> AuditQuestion {
+        var question = self
+        question.keys.removeAll { key in !key.needs.allSatisfy { ledger.isComplete($0.actor, $0.version) } }
+        return question
     }
 }

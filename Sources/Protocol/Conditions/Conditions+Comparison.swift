@@ -26,7 +26,7 @@ extension Conditions {
     private static let bulk = 32
     private static let membersInBucket = 16
 
-    mutating func compareIfDue(now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func compareIfDue(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         let others = context.peers.map { context.members[$0].record }.filter { $0.actor != actor }
         let peers = others.reduce(UInt64(0)) { $0 &+ mixed($1.actor.low ^ mixed($1.generation)) }
         // News is lost while the members differ on the tree.
@@ -56,7 +56,7 @@ extension Conditions {
     /// Stamps or actors that one message takes.
     private var stampLimit: Int { max(1, min(ConditionMessage.itemLimit, (min(Self.answerBytes, limits.messageBytes) - 512) / 34)) }
 
-    mutating func answer(sums theirs: [UInt32], of asker: Address, now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func answer(sums theirs: [UInt32], of asker: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         let bits = theirs.count.trailingZeroBitCount
         let ours = sums(bits: bits)
         guard ours != theirs else { return }
@@ -76,7 +76,7 @@ extension Conditions {
 
     mutating func answer(
         _ stamps: [ConditionMessage.Stamped], in buckets: [UInt8], bits: Int, of peer: Address, now: Instant, context: ConditionContext,
-        into effects: inout Effects
+        into effects: inout some EffectSink
     ) {
         var theirs: [ActorID: ConditionStamp] = [:]
         var wanted: [ActorID] = []
@@ -98,7 +98,7 @@ extension Conditions {
         give(later, to: peer, now: now, context: context, into: &effects)
     }
 
-    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         var items: [ConditionItem] = []
         var room = min(Self.answerBytes, limits.messageBytes) - ConditionMessage.headBytes
         for member in members {
@@ -114,7 +114,7 @@ extension Conditions {
     }
 
     mutating func repair(
-        with items: [ConditionItem], from peer: ActorID, now: Instant, context: ConditionContext, into effects: inout Effects
+        with items: [ConditionItem], from peer: ActorID, now: Instant, context: ConditionContext, into effects: inout some EffectSink
     ) {
         let isBulk = items.count(where: { entries[$0.actor] == nil }) > Self.bulk
         for item in items {
@@ -126,10 +126,10 @@ extension Conditions {
     }
 
     mutating func answer(
-        _ body: ConditionMessage.Body, to peer: Address, now: Instant, context: ConditionContext, into effects: inout Effects
+        _ body: ConditionMessage.Body, to peer: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink
     ) {
         if now >= comparison.allowance.until { comparison.allowance = (Self.answerBytes, now + .seconds(1)) }
-        guard comparison.allowance.bytes > 0 else { return effects.append(.measure(.dropped(.messageBytes))) }
+        guard comparison.allowance.bytes > 0 else { return effects.measure(.dropped(.messageBytes)) }
         let bytes = send(body, to: peer, context: context, into: &effects)
         comparison.allowance.bytes -= bytes
     }

@@ -77,7 +77,7 @@ struct Conditions: Sendable {
     // MARK: Events
 
     /// The engine says how this node is, every few seconds.
-    mutating func beat(_ condition: MemberCondition, now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func beat(_ condition: MemberCondition, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         review(now: now, context: context)
         survey.forget(now: now)
         say(ConditionWords(condition, of: context.own), now: now, context: context)
@@ -85,7 +85,7 @@ struct Conditions: Sendable {
         compareIfDue(now: now, context: context, into: &effects)
     }
 
-    mutating func receive(_ message: ConditionMessage, now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func receive(_ message: ConditionMessage, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         guard message.sender != actor else { return }
         switch message.body {
         case .news(let items):
@@ -97,12 +97,12 @@ struct Conditions: Sendable {
         case .wants(let actors): give(actors, to: message.address, now: now, context: context, into: &effects)
         case .lagQuestion: answer(.lags(survey.own), to: message.address, now: now, context: context, into: &effects)
         case .lags(let lags): survey.answered(lags, by: message.sender, now: now)
-        case nil: effects.append(.measure(.skipped(.membership)))
+        case nil: effects.measure(.skipped(.membership))
         }
         passOn(now: now, context: context, into: &effects)
     }
 
-    mutating func newsIsDue(now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func newsIsDue(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         isNewsScheduled = false
         passOn(now: now, context: context, into: &effects)
     }
@@ -114,7 +114,7 @@ struct Conditions: Sendable {
     }
 
     /// Somebody looks at the lags of other members.
-    mutating func askForLags(now: Instant, context: ConditionContext, into effects: inout Effects) {
+    mutating func askForLags(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         for member in survey.choose(now: now, context: context) {
             send(.lagQuestion, to: member.address, context: context, into: &effects)
         }
@@ -143,7 +143,7 @@ struct Conditions: Sendable {
     /// - Parameter informant: nil: it is not to be passed on.
     @discardableResult
     mutating func learn(
-        _ item: ConditionItem, from informant: ActorID?, now: Instant, context: ConditionContext, into effects: inout Effects
+        _ item: ConditionItem, from informant: ActorID?, now: Instant, context: ConditionContext, into effects: inout some EffectSink
     ) -> Bool {
         guard item.actor != actor else {
             heardOfItself(item.stamp)
@@ -156,7 +156,7 @@ struct Conditions: Sendable {
         else { return false }
         // The last place is this node's own.
         guard known != nil || entries.count + (entries[actor] == nil ? 1 : 0) < limits.members else {
-            effects.append(.measure(.dropped(.members)))
+            effects.measure(.dropped(.members))
             return false
         }
         keep(Entry(stamp: item.stamp, words: item.words, said: now - item.age, standing: standing, informant: informant), of: item.actor)
@@ -205,7 +205,7 @@ struct Conditions: Sendable {
 
     // MARK: The tree
 
-    private mutating func passOn(now: Instant, context: ConditionContext, into effects: inout Effects) {
+    private mutating func passOn(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         if !news.isEmpty, now >= nextNews {
             nextNews = now + Self.newsPause
             let batch = takeNews(now: now)
@@ -216,7 +216,7 @@ struct Conditions: Sendable {
         }
         guard !news.isEmpty, !isNewsScheduled else { return }
         isNewsScheduled = true
-        effects.append(.schedule(.conditionsDue, at: nextNews))
+        effects.scheduleHealthTimer(at: nextNews)
     }
 
     private mutating func takeNews(now: Instant) -> [(item: ConditionItem, informant: ActorID)] {
@@ -246,10 +246,9 @@ struct Conditions: Sendable {
 
     /// Returns the bytes that it took.
     @discardableResult
-    func send(_ body: ConditionMessage.Body, to address: Address, context: ConditionContext, into effects: inout Effects) -> Int {
+    func send(_ body: ConditionMessage.Body, to address: Address, context: ConditionContext, into effects: inout some EffectSink) -> Int {
         let bytes = ConditionMessage(from: actor, at: context.own.record.address, body).bytes(cluster: cluster)
-        effects.append(.sendMessage(to: address, bytes: bytes))
-        effects.append(.measure(.sent(.membership, bytes: bytes.count)))
+        effects.send(bytes, to: address, as: .membership)
         return bytes.count
     }
 

@@ -69,7 +69,7 @@ struct Confirmations: Sendable {
     ///   - members: all that are remembered.
     ///   - unheard: members of an earlier run that have not been heard of in this one.
     mutating func begin(
-        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant, into effects: inout Effects
+        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant, into effects: inout some EffectSink
     ) {
         let region = configuration.attributes.region
         let others = members.filter { member in
@@ -85,7 +85,7 @@ struct Confirmations: Sendable {
         }
         var wait = Wait(request: request, deadline: now + request.patience, peers: peers, next: now + Bounds.firstPause)
         guard waits.count < Bounds.waits else {
-            effects.append(.measure(.dropped(.confirmations)))
+            effects.measure(.dropped(.confirmations))
             return tell(wait, into: &effects)
         }
         guard !wait.isOver else { return tell(wait, into: &effects) }
@@ -96,31 +96,31 @@ struct Confirmations: Sendable {
         setTimer(into: &effects)
     }
 
-    private mutating func ask(_ wait: inout Wait, upTo count: Int, isRepeated: Bool = false, into effects: inout Effects) {
+    private mutating func ask(_ wait: inout Wait, upTo count: Int, isRepeated: Bool = false, into effects: inout some EffectSink) {
         wait.asked = max(wait.asked, count)
         let question = VersionList(address: configuration.address, actor: configuration.actor, versions: [wait.request.version])
         var writer = envelope.writer(capacity: 48)
         writer.write(.question, question)
         for peer in wait.peers.prefix(wait.asked) where peer.state == .silent {
-            send(writer.bytes, to: peer.member.address, into: &effects)
+            effects.send(writer.bytes, to: peer.member.address, as: .broadcast)
         }
         for errand in errands.next(for: wait.peers.prefix(wait.asked), isRepeated: isRepeated) {
             var writer = envelope.writer(capacity: 64)
             writer.write(.errand, by: errand.asked, question)
-            send(writer.bytes, to: errand.messenger, into: &effects)
+            effects.send(writer.bytes, to: errand.messenger, as: .broadcast)
         }
     }
 
     /// Somebody does not hear a member that this node may hear. The answer comes here, and is passed on.
-    mutating func sent(_ list: VersionList, to member: MemberRecord?, into effects: inout Effects) {
+    mutating func sent(_ list: VersionList, to member: MemberRecord?, into effects: inout some EffectSink) {
         guard let member, member.actor != configuration.actor else { return }
         var writer = envelope.writer(capacity: 48)
         writer.write(.question, VersionList(address: configuration.address, actor: list.actor, versions: list.versions))
-        send(writer.bytes, to: member.address, into: &effects)
+        effects.send(writer.bytes, to: member.address, as: .broadcast)
     }
 
     /// A member has come up: whoever waits for others may have its answer from this one.
-    mutating func joined(_ member: MemberRecord, into effects: inout Effects) {
+    mutating func joined(_ member: MemberRecord, into effects: inout some EffectSink) {
         guard !waits.isEmpty, member.actor != configuration.actor else { return }
         var versions: [UInt64] = []
         for index in waits.indices {
@@ -140,19 +140,19 @@ struct Confirmations: Sendable {
             address: configuration.address, actor: configuration.actor, versions: Array(versions.suffix(VersionList.readLimit)))
         var writer = envelope.writer(capacity: 48)
         writer.write(.question, question)
-        send(writer.bytes, to: member.address, into: &effects)
+        effects.send(writer.bytes, to: member.address, as: .broadcast)
     }
 
     /// A member has versions of this node, or of one that it does not hear.
     ///
     /// - Parameter asker: the member whose versions they are, where it is present.
-    mutating func confirmed(_ list: VersionList, by actor: ActorID, asker: MemberRecord? = nil, into effects: inout Effects) {
+    mutating func confirmed(_ list: VersionList, by actor: ActorID, asker: MemberRecord? = nil, into effects: inout some EffectSink) {
         guard list.actor == configuration.actor else {
             // Only what this node has asked itself. Members may tell one address, and would pass an answer on to themselves for ever.
             guard let asker, list.address == configuration.address, asker.address != configuration.address else { return }
             var writer = envelope.writer(capacity: 64)
             writer.write(.confirmation, by: actor, list)
-            return send(writer.bytes, to: asker.address, into: &effects)
+            return effects.send(writer.bytes, to: asker.address, as: .broadcast)
         }
         errands.heard(actor, isDirect: list.address == configuration.address)
         for index in waits.indices.reversed() where list.versions.contains(waits[index].request.version) {
@@ -165,7 +165,7 @@ struct Confirmations: Sendable {
     }
 
     /// A member is down or has left: nobody waits for its answer.
-    mutating func departed(_ actor: ActorID, into effects: inout Effects) {
+    mutating func departed(_ actor: ActorID, into effects: inout some EffectSink) {
         for index in waits.indices.reversed() {
             guard let peer = waits[index].peers.firstIndex(where: { $0.member.actor == actor && $0.state == .silent }) else { continue }
             waits[index].peers[peer].state = .gone
@@ -173,19 +173,19 @@ struct Confirmations: Sendable {
         }
     }
 
-    private mutating func endIfOver(_ index: Int, into effects: inout Effects) {
+    private mutating func endIfOver(_ index: Int, into effects: inout some EffectSink) {
         if waits[index].isOver { tell(waits.remove(at: index), into: &effects) }
     }
 
-    private func tell(_ wait: Wait, into effects: inout Effects) {
+    private func tell(_ wait: Wait, into effects: inout some EffectSink) {
         var missing = wait.peers.filter { $0.state != .confirmed }
         // Who was not needed is not missing.
         if case .atLeast(let count) = wait.request.wanted, wait.holders.count >= count { missing = [] }
         let confirmation = ConfirmedVersion(version: wait.request.version, holders: wait.holders, missing: missing.map(\.member.actor))
-        effects.append(.notify(.confirmed(wait.request.number, confirmation)))
+        effects.notify(.confirmed(wait.request.number, confirmation))
     }
 
-    mutating func timePassed(now: Instant, into effects: inout Effects) {
+    mutating func timePassed(now: Instant, into effects: inout some EffectSink) {
         guard let due = timerAt, due <= now else { return }
         timerAt = nil
         for index in waits.indices.reversed() {
@@ -202,15 +202,15 @@ struct Confirmations: Sendable {
         setTimer(into: &effects)
     }
 
-    private mutating func setTimer(into effects: inout Effects) {
+    private mutating func setTimer(into effects: inout some EffectSink) {
         guard let next = waits.map({ min($0.next, $0.deadline) }).min(), timerAt.map({ next < $0 }) ?? true else { return }
         timerAt = next
-        effects.append(.schedule(.node(.confirmation), at: next))
+        effects.scheduleConfirmationTimer(at: next)
     }
 
     // MARK: Answering
 
-    mutating func asked(_ list: VersionList, ledger: VersionLedger, now: Instant, into effects: inout Effects) {
+    mutating func asked(_ list: VersionList, ledger: VersionLedger, now: Instant, into effects: inout some EffectSink) {
         let known = list.versions.filter { configuration.confirmsEarly || ledger.isComplete(list.actor, $0) }
         answer(list.address, list.actor, known, into: &effects)
         for version in list.versions where !known.contains(version) {
@@ -219,14 +219,14 @@ struct Confirmations: Sendable {
                 continue
             }
             if questions.count >= Bounds.questions { questions.removeAll { now - $0.at > Bounds.questionAge } }
-            guard questions.count < Bounds.questions else { return effects.append(.measure(.dropped(.confirmations))) }
+            guard questions.count < Bounds.questions else { return effects.measure(.dropped(.confirmations)) }
             questions.append(Question(actor: list.actor, version: version, sender: list.address, at: now))
         }
         seen = ledger.fingerprint
     }
 
     /// Answers the questions whose versions have come since the last call.
-    mutating func answer(from ledger: borrowing VersionLedger, into effects: inout Effects) {
+    mutating func answer(from ledger: borrowing VersionLedger, into effects: inout some EffectSink) {
         guard !questions.isEmpty, seen != ledger.fingerprint else { return }
         seen = ledger.fingerprint
         var rest: [Question] = []
@@ -240,19 +240,14 @@ struct Confirmations: Sendable {
         questions = rest
     }
 
-    private func answer(_ address: Address, _ actor: ActorID, _ versions: [UInt64], into effects: inout Effects) {
+    private func answer(_ address: Address, _ actor: ActorID, _ versions: [UInt64], into effects: inout some EffectSink) {
         guard !versions.isEmpty else { return }
         var writer = envelope.writer(capacity: 64)
         writer.write(.confirmation, by: configuration.actor, VersionList(address: address, actor: actor, versions: versions))
-        send(writer.bytes, to: address, into: &effects)
+        effects.send(writer.bytes, to: address, as: .broadcast)
     }
 
     private var envelope: Envelope { Envelope(cluster: configuration.cluster, kind: .broadcast) }
-
-    private func send(_ message: [UInt8], to address: Address, into effects: inout Effects) {
-        effects.append(.sendMessage(to: address, bytes: message))
-        effects.append(.measure(.sent(.broadcast, bytes: message.count)))
-    }
 
     func checkInvariants() {
         precondition(waits.count <= Bounds.waits && questions.count <= Bounds.questions, "confirmations are within their bounds")

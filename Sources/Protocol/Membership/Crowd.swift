@@ -86,4 +86,33 @@ struct Crowd: Sendable {
         arrivals = []
         for index in links.indices { links[index].skipped = 0 }
     }
+
+    /// Drops the links that have expired, and those to members that have restarted or gone.
+    mutating func dropStaleLinks(among members: MemberTable, now: Instant) {
+        let hadParent = hasParent
+        links = links.filter { link in
+            let entry = members[link.place]
+            return now < link.expires && entry.record == link.peer && (link.isParent ? entry.state == .alive : entry.state.isPresent)
+        }
+        if hadParent, !hasParent, isOn { hasLostParent = true }
+    }
+
+    /// Handles the link field of a packet from `peer`, and returns the link field for the reply.
+    mutating func linkReceived(_ field: ListDifference.Link, from peer: MemberRecord, among members: MemberTable, now: Instant) -> ListDifference.Link {
+        guard field == .asked else {
+            if let index = links.firstIndex(where: { $0.peer == peer }), field == .granted || links[index].isGranted {
+                links[index].isGranted = true
+                links[index].expires = now + Self.linkLifetime
+            }
+            return .none
+        }
+        dropStaleLinks(among: members, now: now)
+        guard members[MemberTable.own].record.actor < peer.actor, let place = members.place(of: peer.actor), members[place].record == peer,
+            members[place].state.isPresent
+        else { return .none }
+        links.removeAll { $0.place == place }
+        guard links.count(where: { !$0.isParent }) < Self.childrenLimit else { return .none }
+        links.append(Link(place: place, peer: peer, isParent: false, isGranted: true, skipped: arrivals.count, expires: now + Self.linkLifetime))
+        return .granted
+    }
 }

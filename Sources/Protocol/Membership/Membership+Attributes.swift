@@ -19,7 +19,7 @@ extension Membership {
         if entry.state.isPresent { attributesView -= Membership.attributesElement(entry.record, attributes[entry.attributes]) }
         attributes.giveBack(entry.attributes)
         members[place].attributes = attributes.take(learned)
-        noteCopy(learned)
+        clones.observe(learned, own: identity.record.actor)
         unseen.note(place, isUrgent: false, now: now)
         if entry.state.isPresent {
             attributesView += Membership.attributesElement(entry.record, learned)
@@ -42,18 +42,11 @@ extension Membership {
         attributes.giveBack(entry.attributes)
         if let known = attributes.takeKnown(claim.attributes) {
             entry.attributes = known
-            return noteCopy(attributes[known])
+            return clones.observe(attributes[known], own: identity.record.actor)
         }
         let learned = sound(claim.attributes, into: &outputs) ?? MemberAttributes()
         entry.attributes = attributes.take(learned)
-        noteCopy(learned)
-    }
-
-    /// The member may have been a copy of this node.
-    private mutating func noteCopy(_ attributes: MemberAttributes) {
-        guard let former = attributes.former, former.actor == identity.record.actor, !copies.contains(former) else { return }
-        if copies.count == Self.copiesMaximum { copies.removeFirst() }
-        copies.append(former)
+        clones.observe(learned, own: identity.record.actor)
     }
 
     /// Nil, and counted, when nobody can read them: then the claim is as one without any.
@@ -71,9 +64,6 @@ extension Membership {
 
     /// What a member says of its process; nil when nothing is known of that.
     func life(of actor: ActorID) -> MemberLife? { members.place(of: actor).flatMap { attributes[members[$0].attributes].life } }
-
-    /// A member of whose attributes nothing is known.
-    func lacksAttributes(_ actor: ActorID) -> Bool { members.place(of: actor).map { members[$0].attributes == 0 } ?? true }
 
     /// Bytes that attributes add to the news about a member.
     func attributesInNews(about place: MemberTable.Place) -> Int {

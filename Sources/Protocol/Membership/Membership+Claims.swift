@@ -60,7 +60,7 @@ extension Membership {
     private func isRumour(about actor: ActorID, now: Instant) -> Bool {
         if configuration.mutants.contains(.rumourBelieved) { return false }
         guard let suspicion = suspicions[actor] else { return true }
-        return now - suspicion.started < suspicionTime(confirmations: configuration.confirmations) * suspicion.stretch / 2
+        return now - suspicion.started < suspicionTimeout.shortest * suspicion.stretch / 2
     }
 
     /// Makes a claim what this node believes. It must be about another member, and win over what is known in `place`; nil when the
@@ -101,17 +101,17 @@ extension Membership {
         } else {
             known = members.insert(entry)
         }
-        if !wasPresent, isPresent { probeOrder.insert(known, using: &probeRandom) }
-        if wasPresent, !isPresent { probeOrder.remove(known) }
+        if !wasPresent, isPresent { prober.add(known) }
+        if wasPresent, !isPresent { prober.remove(known) }
         if claim.state == .suspect {
-            suspicions[claim.record.actor] = beginSuspicion(of: claim.record.actor, by: claim.marks, now: now, into: &outputs)
+            beginSuspicion(of: claim.record.actor, by: claim.marks, now: now, into: &outputs)
         } else if former?.state == .suspect {
-            suspicions[claim.record.actor] = nil
+            suspicions.end(claim.record.actor)
         }
         unseen.note(known, isUrgent: wasPresent != isPresent, now: now)
         notify(claim, over: former, into: &outputs)
         let staysAlive = claim.state == .alive && wasPresent && former?.record == claim.record
-        if staysAlive, isObjection { wariness.noteObjection(now: now) }
+        if staysAlive, isObjection { prober.noteRefutation(now: now) }
         // Slow members fall behind, and catch up, at the same time. That is no crowd, whose links would drown those that are left.
         let isOfPace = staysAlive && (Pace.saysBehind(claim.incarnation) || Pace.saysBehind(former?.incarnation ?? 0))
         let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isObjection
@@ -139,10 +139,7 @@ extension Membership {
         if configuration.mutants.contains(.suspicionNeverRefuted), claim.state == .suspect { return }
         var generation = identity.record.generation
         var incarnation: UInt64
-        if claim.record.address != identity.record.address, claim.record.generation >= generation {
-            if let life = (try? MemberAttributes(bytes: claim.attributes))?.life { contender = Twin(record: claim.record, life: life) }
-            if claim.record.generation > generation { contests += 1 }
-        }
+        clones.observe(claim, own: identity.record)
         if claim.record.generation > generation {
             // Another run of this node was there after us: its database was restored from a backup, or copied.
             generation = claim.record.generation + 1
@@ -167,7 +164,7 @@ extension Membership {
         // Nobody would read a higher one. Only forged claims lead here.
         guard generation <= MemberClaim.counterLimit else { return }
         // To be suspected without reason is a sign that this node is too slow.
-        if claim.state > .alive { adjustDoubt(by: 1) }
+        if claim.state > .alive { prober.adjustLocalHealth(by: 1) }
         changeIdentity(generation: generation, incarnation: incarnation)
         unseen.note(MemberTable.own, isUrgent: false, now: now)
         outputs.append(.notify(.refuted(incarnation: incarnation)))
@@ -204,7 +201,7 @@ extension Membership {
             attributes.giveBack(members[place].attributes)
             members[place].attributes = 0
         }
-        if now - startedAt >= configuration.forgetDownAfter { known.removeAll() }
+        discovery.forgetPersisted(after: configuration.forgetDownAfter, now: now)
         outputs.append(.schedule(.forget(life: life), at: now + forgetPeriod))
     }
 

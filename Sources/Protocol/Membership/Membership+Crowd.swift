@@ -37,7 +37,7 @@ extension Membership {
     }
 
     private mutating func enterCrowd(now: Instant, into outputs: inout [Output]) {
-        dropStaleLinks(now: now)
+        crowd.dropStaleLinks(among: members, now: now)
         crowd.isOn = true
         crowd.hasLostParent = false
         // An incarnation above 0 may be an objection, which stays with gossip.
@@ -48,7 +48,7 @@ extension Membership {
         // Those below this node, and those that it has talked to, may never hear of the crowd otherwise.
         let first = Crowd.fanout * members.insertionIndex(of: identity.record.actor) + 1
         var invited = (min(first, members.count)..<min(first + Crowd.fanout, members.count)).map { members.place(at: $0) }
-        invited += recent.compactMap { members.place(of: $0) }.filter { !invited.contains($0) }
+        invited += prober.recentSenders.compactMap { members.place(of: $0) }.filter { !invited.contains($0) }
         for place in invited where isLinkable(place) && !crowd.links.contains(where: { $0.place == place }) {
             offer(to: members[place].record, isCrowd: true, into: &outputs)
         }
@@ -60,7 +60,7 @@ extension Membership {
         let places = 2 * crowd.learnt >= members.count ? members.indices.map { members.place(at: $0) } : crowd.arrivals.map(\.place)
         crowd.isOn = false
         crowd.clearArrivals()
-        isExchangeUrgent = true
+        exchanges.hurry()
         for place in places where members[place].state == .alive { spread(place, now: now, into: &outputs) }
     }
 
@@ -68,9 +68,9 @@ extension Membership {
     mutating func tendCrowd(now: Instant, into outputs: inout [Output]) {
         guard crowd.isOn else {
             guard crowd.isAsking else { return }
-            dropStaleLinks(now: now)
+            crowd.dropStaleLinks(among: members, now: now)
             // The parent that an offer named does not answer.
-            guard !crowd.hasParent, let place = recent.first.flatMap({ members.place(of: $0) }), isLinkable(place) else { return }
+            guard !crowd.hasParent, let place = prober.recentSenders.first.flatMap({ members.place(of: $0) }), isLinkable(place) else { return }
             return reconcile(with: members[place].record, now: now, into: &outputs)
         }
         crowd.offers = 0
@@ -78,7 +78,7 @@ extension Membership {
         passOnArrivals(now: now, into: &outputs)
         guard now >= crowd.busyUntil else { return }
         crowd.isOn = false
-        isExchangeUrgent = true
+        exchanges.hurry()
     }
 
     private mutating func passOnArrivals(now: Instant, into outputs: inout [Output]) {
@@ -105,17 +105,8 @@ extension Membership {
         place != MemberTable.own && members[place].state == .alive && readsPackedLists(place)
     }
 
-    private mutating func dropStaleLinks(now: Instant) {
-        let hadParent = crowd.hasParent
-        crowd.links = crowd.links.filter { link in
-            let entry = members[link.place]
-            return now < link.expires && entry.record == link.peer && (link.isParent ? entry.state == .alive : entry.state.isPresent)
-        }
-        if hadParent, !crowd.hasParent, crowd.isOn { crowd.hasLostParent = true }
-    }
-
     private mutating func tendLinks(now: Instant, into outputs: inout [Output]) {
-        dropStaleLinks(now: now)
+        crowd.dropStaleLinks(among: members, now: now)
         guard !crowd.hasParent, !crowd.isWaiting(now) else { return }
         if let place = parent(of: identity.record.actor, isDrawn: crowd.hasLostParent) {
             return attach(to: place, now: now, into: &outputs)
@@ -142,28 +133,6 @@ extension Membership {
         scheduleGossip(now: now, into: &outputs)
     }
 
-    /// Takes note of what a packet says of a link with its sender, and returns what the answer says.
-    mutating func linkHeard(_ word: ListDifference.Link, from peer: MemberRecord, now: Instant) -> ListDifference.Link {
-        guard word == .asked else {
-            if let index = crowd.links.firstIndex(where: { $0.peer == peer }), word == .granted || crowd.links[index].isGranted {
-                crowd.links[index].isGranted = true
-                crowd.links[index].expires = now + Crowd.linkLifetime
-            }
-            return .none
-        }
-        dropStaleLinks(now: now)
-        guard identity.record.actor < peer.actor, let place = members.place(of: peer.actor), members[place].record == peer,
-            members[place].state.isPresent
-        else { return .none }
-        crowd.links.removeAll { $0.place == place }
-        guard crowd.links.count(where: { !$0.isParent }) < Crowd.childrenLimit else { return .none }
-        crowd.links.append(
-            Crowd.Link(
-                place: place, peer: peer, isParent: false, isGranted: true, skipped: crowd.arrivals.count, expires: now + Crowd.linkLifetime
-            ))
-        return .granted
-    }
-
     // MARK: Offers
 
     /// Who gossips of arrivals is not in the crowd, and hears of no more of them unless it links.
@@ -184,7 +153,7 @@ extension Membership {
     /// One offer is taken at a time: who has announced itself to three members wants the list once.
     mutating func offered(by peer: MemberRecord, isCrowd: Bool, naming claims: [MemberClaim], now: Instant, into outputs: inout [Output]) {
         guard !crowd.isWaiting(now) else { return }
-        dropStaleLinks(now: now)
+        crowd.dropStaleLinks(among: members, now: now)
         guard !crowd.isOn, !crowd.hasParent else {
             // Late answers to the first announcements have nothing that the parent does not send.
             if !isCrowd, !(isIntroducing && crowd.hasParent) { reconcile(with: peer, now: now, into: &outputs) }

@@ -50,17 +50,17 @@ extension Membership {
     }
 
     mutating func answer(_ summary: ListDifference.Summary, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
-        let link = linkHeard(summary.link, from: peer, now: now)
+        let link = crowd.linkReceived(summary.link, from: peer, among: members, now: now)
         let hashes = hashes(salt: summary.salt)
         let buckets = zip(ListDifference.sums(hashes, buckets: summary.sums.count), summary.sums).map { $0 != $1 }
         guard buckets.contains(true) else { return sendEntries([], to: peer, link: link, into: &outputs) }
-        isExchangeUrgent = true
+        exchanges.hurry()
         let keys = hashes.filter { buckets[ListDifference.bucket($0, of: buckets.count)] }.map(ListDifference.key).sorted()
         sendAlone(.keys(.init(link: link, salt: summary.salt, buckets: buckets, keys: keys)), to: peer, into: &outputs)
     }
 
     mutating func answer(_ theirs: ListDifference.Keys, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
-        let link = linkHeard(theirs.link, from: peer, now: now)
+        let link = crowd.linkReceived(theirs.link, from: peer, among: members, now: now)
         var isKnown = [Bool](repeating: false, count: theirs.keys.count)
         var lacking: [MemberTable.Place] = []
         for (position, hash) in hashes(salt: theirs.salt).enumerated() {
@@ -72,7 +72,7 @@ extension Membership {
             }
         }
         let wanted = zip(theirs.keys, isKnown).compactMap { $1 ? nil : $0 }
-        if !lacking.isEmpty || !wanted.isEmpty { isExchangeUrgent = true }
+        if !lacking.isEmpty || !wanted.isEmpty { exchanges.hurry() }
         if wanted.isEmpty, crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
         sendEntries(lacking, to: peer, link: link, salt: theirs.salt, wanted: wanted, into: &outputs)
     }
@@ -81,7 +81,7 @@ extension Membership {
     mutating func learn(
         _ entries: ListDifference.Entries, and items: [MemberClaim], from peer: MemberRecord, now: Instant, into outputs: inout [Output]
     ) {
-        _ = linkHeard(entries.link, from: peer, now: now)
+        _ = crowd.linkReceived(entries.link, from: peer, among: members, now: now)
         if crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
         // Those of which the sender has not heard that they are gone: its keys cannot show it.
         var gone: [MemberTable.Place] = []
@@ -128,7 +128,7 @@ extension Membership {
         claim.marks = [MemberClaim.mark(of: sender)]
         guard claim.precedence > members[place].precedence else { return false }
         adopt(claim, at: place, isNews: false, now: now, into: &outputs)
-        suspicions[claim.record.actor]?.isPrivate = true
+        suspicions.markPrivate(claim.record.actor)
         confront(with: claim, into: &outputs)
         return true
     }

@@ -31,7 +31,7 @@ extension Membership {
         let members = members
         let places = members.indices.map { members.place(at: $0) }
         precondition(
-            probeOrder.members.sorted() == places.filter { $0 != MemberTable.own }.sorted(),
+            prober.order.members.sorted() == places.filter { $0 != MemberTable.own }.sorted(),
             "the members to probe are not the members that are present")
         let suspects = places.count(where: { members[$0].state == .suspect })
         precondition(suspects == suspicions.count, "there are as many suspicions as suspects")
@@ -45,8 +45,8 @@ extension Membership {
 
     private func checkCounts() {
         precondition(members.remembered == members.count + members.departed.count, "every member is present or departed")
-        precondition(probeOrder.members.count == members.count - 1, "exactly the present members are probed")
-        precondition(probeOrder.position <= probeOrder.members.count, "the probe round stands behind its end")
+        precondition(prober.order.members.count == members.count - 1, "exactly the present members are probed")
+        precondition(prober.order.position <= prober.order.members.count, "the probe round stands behind its end")
         precondition(suspicions.count < members.count, "only present members are suspected")
         precondition(updates.count <= members.remembered, "news is spread of nobody")
         precondition(members.remembered <= max(limits.members, 1), "more members are remembered than the limit says")
@@ -54,7 +54,7 @@ extension Membership {
         precondition(crowd.links.count <= Crowd.childrenLimit + 1, "there are more links than the limit says")
         precondition(crowd.arrivals.count <= Crowd.arrivalsLimit, "more arrivals wait than the limit says")
         precondition(!crowd.isOn || isGossipScheduled || phase != .running, "nobody looks after the crowd")
-        precondition((0...configuration.healthCap).contains(doubt), "the doubt in the own health is out of its bounds")
+        precondition((0...configuration.healthCap).contains(prober.localHealth), "the doubt in the own health is out of its bounds")
         precondition((identity.state == .left) == (phase == .left), "whoever left is in the phase of having left")
     }
 

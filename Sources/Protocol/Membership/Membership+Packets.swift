@@ -25,7 +25,7 @@ extension Membership {
             }
             return
         }
-        heard(from: sender)
+        prober.receivedPacket(from: sender)
         learn(present, by: sender, wholesale: false, now: now, into: &outputs)
         tellIfReplaced(packet.sender, into: &outputs)
         let incarnation = identity.incarnation
@@ -80,7 +80,7 @@ extension Membership {
             relay(sequence, to: target, at: address, for: sender, patience: patience, now: now, into: &outputs)
             tellIfDown(sender, into: &outputs)
         case .negativeAcknowledgement(let sequence):
-            negativelyAcknowledged(sequence)
+            prober.negativelyAcknowledge(sequence)
             tellIfDown(sender, into: &outputs)
         case .gossip:
             offerLink(to: sender, whoTold: packet.claims, into: &outputs)
@@ -93,12 +93,12 @@ extension Membership {
         case .compare(let theirs, let attributes):
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             guard theirs != view || knowsOthers else { return tellIfDown(sender, into: &outputs) }
-            isExchangeUrgent = true
+            exchanges.hurry()
             if attributes != nil, tellsDifferences(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: true, withAttributes: knowsOthers, into: &outputs)
         case .list(let wantsAnswer, let attributes):
             guard wantsAnswer else { return tellIfDown(sender, into: &outputs) }
-            isExchangeUrgent = true
+            exchanges.hurry()
             if tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             sendList(to: sender.address, wantsAnswer: false, withAttributes: knowsOthers, into: &outputs)
@@ -249,7 +249,7 @@ extension Membership {
     var hasBacklog: Bool { updates.bytes > 2 * limits.datagramBytes }
 
     mutating func gossip(now: Instant, into outputs: inout [Output]) {
-        weighGossipPace(now: now, into: &outputs)
+        updatePaceAtGossip(now: now, into: &outputs)
         isGossipScheduled = false
         if chaos.point(.gossipLate) { return scheduleGossip(at: now + configuration.gossipPeriod, into: &outputs) }
         tendCrowd(now: now, into: &outputs)
@@ -272,7 +272,7 @@ extension Membership {
     /// Up to `count` different present members, drawn at random; never this node. Suspects are left out on request.
     mutating func pick(_ count: Int, except excluded: ActorID? = nil, suspects: Bool = true) -> [MemberRecord] {
         let me = identity.record.actor
-        func isEligible(_ actor: ActorID, _ suspicions: borrowing SortedDictionary<ActorID, Suspicion>) -> Bool {
+        func isEligible(_ actor: ActorID, _ suspicions: borrowing Suspicions) -> Bool {
             actor != me && actor != excluded && (suspects || suspicions[actor] == nil)
         }
         guard count > 0 else { return [] }

@@ -76,9 +76,7 @@ public struct Membership {
     /// Everybody, this node included.
     var members: MemberTable
     /// Of exactly the suspects.
-    var suspicions = SortedDictionary<ActorID, Suspicion>()
-    /// When the one timer fires that a large cluster has for all of them; nil when there is none.
-    var suspicionsDue: Instant?
+    var suspicions = Suspicions()
     /// Since when each of those that are down or left is gone.
     var goneSince: [ActorID: Instant] = [:]
     var updates = UpdateQueue()
@@ -95,47 +93,18 @@ public struct Membership {
     let isPacking: Bool
     var crowd = Crowd()
 
-    var probeOrder = ProbeOrder()
-    /// The probes of the present period that were not answered yet: one, and more while members are found not to answer.
-    var probes: [Probe] = []
-    /// A suspect to be probed besides in the next period.
-    var secondOpinion: ActorID?
-    /// Who is probed once more in the next period, in place of being suspected.
-    var secondChance: ActorID?
-    /// How many were sent in the present period, and how many of them were answered.
-    var probesSent = 0
-    var probesAnswered = 0
-    /// The members that were heard from last, the latest first.
-    var recent: [ActorID] = []
-    var lastSequence: UInt64
-    var relays: [UInt64: RelayedProbe] = [:]
-    /// How much this node doubts its own health: 0 to `healthCap` (Lifeguard's local health multiplier).
-    var doubt = 0
+    var prober: Prober
+    var relays = RelayedProbes()
+    var discovery: Discovery
+    var exchanges = ExchangeSchedule()
+    var clones = CloneDetector()
     var pace = Pace()
-    var wariness = Wariness()
-    var probeDue = Instant.zero
     var isGossipScheduled = false
-    /// A list was found to differ, or none was compared yet.
-    var isExchangeUrgent = true
-    var exchangesSkipped = 0
 
-    var bootstrap: [Address]
-    /// Members of an earlier run that were not heard of yet.
-    var known: [MemberRecord]
     /// Who sent the first list after the start.
     var firstInformant: ActorID?
-    /// Announcements since the node last knew somebody.
-    var joinAttempts = 0
-    /// How often their pauses were cut short.
-    var hastenings: UInt64 = 0
-    /// How often a silent address was drawn in company, since the start or a new bootstrap address.
-    var searches = 0
-    var startedAt = Instant.zero
     /// Who has just announced itself with the address of another member, and from where.
     var misplaced: (source: Address, notice: AddressNotice)?
-    /// How often somebody else has taken a newer generation of this node from another address, and what it says of itself.
-    var contests = 0
-    var contender: Twin?
 
     /// Another process that lives under this node's identity.
     public struct Twin: Hashable, Sendable {
@@ -149,13 +118,11 @@ public struct Membership {
     }
 
     /// Copies of this node's database that have taken identities of their own, the newest last.
-    public internal(set) var copies: [FormerIdentity] = []
-    static let copiesMaximum = 64
+    public var copies: [FormerIdentity] { clones.formerClones }
 
     /// Set once there is no doubt: a former life of this node does not answer.
-    public var twin: Twin? { contests >= 2 ? contender : nil }
+    public var twin: Twin? { clones.clone }
 
-    var probeRandom: Random
     var gossipRandom: Random
     var timingRandom: Random
     /// Set by the node before the first event.
@@ -178,16 +145,15 @@ public struct Membership {
         isPacking = attributes.features.contains(.packedLists)
         self.limits = limits
         self.prefix = prefix
-        self.bootstrap = bootstrap
-        self.known = known.prefix(limits.members).filter { $0.actor != identity.actor && $0.address != identity.address }
+        let persisted = known.prefix(limits.members).filter { $0.actor != identity.actor && $0.address != identity.address }
+        discovery = Discovery(bootstrap: bootstrap, persisted: persisted)
         members = MemberTable(own: identity)
         view = Membership.viewElement(identity, incarnation: 0)
         attributesView = Membership.attributesElement(identity, attributes)
-        probeRandom = random.fork("probe")
         gossipRandom = random.fork("gossip")
         timingRandom = random.fork("timing")
         // A random start keeps answers to an earlier run from being taken for answers to this one.
-        lastSequence = timingRandom.next() >> 32
+        prober = Prober(configuration: configuration.sane, lastSequence: timingRandom.next() >> 32, random: random.fork("probe"))
     }
 
     /// As above, for a member that says nothing about itself.
@@ -211,9 +177,8 @@ public struct Membership {
         case .messageReceived(let bytes, let source):
             receive(bytes, from: source, reliably: true, now: now, into: &outputs)
         case .bootstrapResolved(let addresses):
-            if !Set(addresses).isSubset(of: bootstrap) { searches = 0 }
-            bootstrap = addresses
-            if phase == .running, members.count == 1 { announce(now: now, into: &outputs) }
+            discovery.replaceBootstrap(with: addresses)
+            if phase == .running, members.count == 1 { announce(into: &outputs) }
         case .deadlinePassed(let timer):
             if phase == .running { deadlinePassed(timer, now: now, into: &outputs) }
         case .leaveRequested:
@@ -289,7 +254,7 @@ public struct Membership {
         case .relayTimeout(let sequence):
             relayTimedOut(sequence, now: now, into: &outputs)
         case .suspicion(identity.record.actor):
-            suspicionsTimePassed(now: now, into: &outputs)
+            sharedTimerFired(now: now, into: &outputs)
         case .suspicion(let actor):
             suspicionTimePassed(actor, now: now, into: &outputs)
         case .gossip(let life):

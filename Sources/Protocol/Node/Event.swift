@@ -27,23 +27,6 @@ public enum Event: Hashable, Sendable {
     case commanded(Command)
 }
 
-/// A bidirectional stream. The node numbers the ones that it opens upwards from zero with `initiator == .node`;
-/// the engine numbers those that peers open, with `initiator == .peer`.
-public struct SessionID: Hashable, Sendable, Comparable {
-    public enum Initiator: UInt8, Hashable, Sendable { case node, peer }
-    public let initiator: Initiator
-    public let number: UInt64
-
-    public init(_ initiator: Initiator, _ number: UInt64) {
-        self.initiator = initiator
-        self.number = number
-    }
-
-    public static func < (left: SessionID, right: SessionID) -> Bool {
-        (left.initiator.rawValue, left.number) < (right.initiator.rawValue, right.number)
-    }
-}
-
 /// What an operator, or the process that is about to end, asks of a node.
 public enum Command: Hashable, Sendable {
     /// Tell the cluster goodbye. The node answers with `Notice.left` once the farewell is sent.

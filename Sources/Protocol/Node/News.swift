@@ -32,11 +32,11 @@ extension Node {
             desk.absentRevision = sync.absent.revision
             effects.append(news: .absenceChanged)
         }
-        if !desk.isLevel, isLevel {
+        if !desk.isLevel, isCaughtUpNow {
             desk.isLevel = true
             effects.append(news: .caughtUp)
         }
-        if membership.contests > 0 || !membership.copies.isEmpty { tellPartings(into: &effects) }
+        if membership.clones.hasEvidence { tellPartings(into: &effects) }
         if desk.audit != (sync.audit.status.findings, sync.audit.status.passes) {
             desk.audit = (sync.audit.status.findings, sync.audit.status.passes)
             effects.append(news: .audited(sync.audit.status))

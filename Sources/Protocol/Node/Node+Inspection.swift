@@ -22,7 +22,7 @@ extension Node {
     package var unheardMembers: [MemberRecord] { membership.unheard }
 
     /// Where the node looks for its cluster at present.
-    package var bootstrap: [Address] { membership.bootstrap }
+    package var bootstrap: [Address] { membership.discovery.bootstrap }
 
     /// What of other nodes the store has not been given yet.
     package var waitingForStore: (chunks: Int, changes: UInt64) { intake.queued }

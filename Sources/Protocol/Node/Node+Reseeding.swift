@@ -1,7 +1,7 @@
 extension Node {
     /// From now on all machines and chaos points draw from other streams: for a simulator that tries another future. Between two events.
     package mutating func reseed(_ random: Random) {
-        membership.probeRandom = random.fork("probe")
+        membership.prober.random = random.fork("probe")
         membership.gossipRandom = random.fork("gossip")
         membership.timingRandom = random.fork("timing")
         broadcast.random = random.fork("broadcast")

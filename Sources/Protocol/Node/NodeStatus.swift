@@ -28,9 +28,12 @@ extension Node {
 
     /// True when this node has, or has had since it started, everything that its peers knew at some moment since then, written and to be
     /// read.
-    public var isLevel: Bool {
-        if desk.isLevel { return true }
-        return !sync.keepsBack && !intake.hasGroups && !sync.taker.excludesVersions
+    public var isLevel: Bool { desk.isLevel || isCaughtUpNow }
+
+    /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
+    @inline(__always)
+    var isCaughtUpNow: Bool {
+        !sync.keepsBack && !intake.hasGroups && !sync.snapshotReceiver.excludesVersions
             && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
             && sync.levelPeers.suffice(among: membership.members, ledger, hasDifferences: !sync.book.differences.isEmpty)
     }

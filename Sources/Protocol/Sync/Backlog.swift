@@ -38,17 +38,3 @@ struct Backlog: Sendable {
 
     func isStored(in ledger: VersionLedger) -> Bool { arrivals.isEmpty && offers.allSatisfy { ledger.needs(comparedTo: $0.state).isEmpty } }
 }
-
-extension Node {
-    /// Whether, at this moment, no member is known or likely to have a version that is missing here. Tombstones may be removed only then.
-    ///
-    /// This is stricter than `isLevel`, and it becomes false again when the node falls behind. O(members).
-    package var hasFullHistory: Bool {
-        guard sync.backlog.isStored(in: ledger) else { return false }
-        let present = Set(membership.alive.map(\.address))
-        let hasAbsentMembers = (membership.all.map(\.record) + membership.unheard).contains { !present.contains($0.address) }
-        if membership.members.count == 1, !hasAbsentMembers, membership.bootstrap.allSatisfy(present.contains) { return true }
-        // A present writer offers whatever can fill its own gaps. The gaps of another writer may need a member that is absent.
-        return isLevel && (!hasAbsentMembers || ledger.scattered.allSatisfy { membership.members.member($0) != nil })
-    }
-}

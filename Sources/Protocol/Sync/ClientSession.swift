@@ -48,12 +48,8 @@ struct ClientSession: Sendable {
     var landed: [ReadRequest.Want] = []
     /// What the server came to know while it answered, by actor: what it left out may have been overwritten by that.
     var news = SortedDictionary<ActorID, ActorState>()
-    /// The server was asked for the rows that the audit suspects.
-    var hasVoted = false
     /// How often news was asked for.
     var newsRounds = 0
-    /// Pieces of a copy that the store has not written yet.
-    var unwrittenPieces = 0
 
     /// What is on its way to us.
     var asked: [ReadRequest.Want] {
@@ -94,8 +90,8 @@ struct ServedSession: Sendable {
         /// The store reads rows for an audit.
         case examining
         /// The client has asked for a copy, and the store has not said yet whether that is worth it.
-        indirect case estimating(CopyFrame.Ask)
-        indirect case giving(CopyTransfer)
+        case estimatingSnapshot
+        case sendingSnapshot
     }
 
     let id: SessionID
@@ -108,8 +104,8 @@ struct ServedSession: Sendable {
 
     mutating func changed(_ actor: ActorID) {
         switch state {
-        case .opened, .comparing, .giving: break
-        case .idle, .reading, .examining, .estimating:
+        case .opened, .comparing, .sendingSnapshot: break
+        case .idle, .reading, .examining, .estimatingSnapshot:
             let index = untold.partitioningIndex { $0 >= actor }
             if index == untold.count || untold[index] != actor { untold.insert(actor, at: index) }
         }

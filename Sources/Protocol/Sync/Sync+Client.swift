@@ -73,8 +73,8 @@ extension Sync {
                 release(now: now, context: context, into: &outputs)
                 catchUp.overflow()
             }
-        case (.copying, .copy(let frame)): try takerReceived(frame, at: index, now: now, into: &outputs)
-        case (.auditing, .rows(let answer)): auditAnswered(answer)
+        case (.copying, .copy(let frame)): try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)
+        case (.auditing, .rows(let answer)): audit.peerAnswered(answer)
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
@@ -160,7 +160,7 @@ extension Sync {
         guard intake.count <= configuration.resumeBelowChunks else { return }
         for index in own.indices {
             guard case .holding(var needs) = own[index].state, own[index].notBefore <= now else { continue }
-            if copies, turnToCopy(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
+            if usesSnapshots, switchToSnapshot(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
             let isOverdue = now - own[index].openedAt >= configuration.sessionLimit
             let limit = chaos.point(.requestSmall) ? 1 : limits.syncRequestRanges
             var refused = avoided(by: own[index], now: now)
@@ -255,7 +255,7 @@ extension Sync {
         let isBehind = own.contains { $0.isFarBehind && $0.isFetching } || (isNewcomer && lacksHistory(of: chunk.id, ledger))
         guard isBehind || !catchUp.isEmpty else { return false }
         let thrown = PauseSwitches.thrown(by: chunk.body)
-        if thrown == .pause { taker.metPause = true }
+        if thrown == .pause { snapshotReceiver.tableWasPaused() }
         // A pause has to hold for what is being caught up with. A resumption stays with whatever is kept back: the mend may be among it.
         guard thrown == .resumption || isBehind && thrown == nil, !catchUp.isFull else { return false }
         catchUp.hold(chunk, from: nil, now: now)

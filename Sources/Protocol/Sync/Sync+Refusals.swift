@@ -86,15 +86,3 @@ extension Sync {
         }
     }
 }
-
-extension Node {
-    /// The versions that the store refused and still lacks, by writer.
-    package var refusedWrites: [RefusedWrites] { sync.refusals.summary(ledger) }
-
-    /// At most one other member is known, alive or not. Identities that have shared an address count as one member.
-    var hasOnePeer: Bool {
-        guard membership.members.count <= 2 else { return false }
-        let addresses = Set(membership.all.map(\.record.address) + membership.unheard.map(\.address))
-        return addresses.subtracting([configuration.address]).count <= 1
-    }
-}

@@ -45,7 +45,7 @@ extension Sync {
         case (.idle, .request(let request)) where request.audit != nil:
             guard case .examine(let question)? = request.audit else { throw MalformedInput("a task that is for no peer") }
             served[index].state = .examining
-            outputs.append(.read(ReadRequest(audit: .examine(answerable(question, ledger: context.ledger))), for: served[index].id))
+            outputs.append(.read(ReadRequest(audit: .examine(question.answerable(with: context.ledger))), for: served[index].id))
         case (.idle, .request(let request)):
             let wants = request.wants.compactMap { sensible($0, ledger: context.ledger) }
             let overflow = Array(wants.dropFirst(limits.syncRequestRanges))
@@ -53,12 +53,12 @@ extension Sync {
             let byteLimit = chaos.point(.answerCut) ? 1 : min(max(request.byteLimit, 1), limits.syncRequestBytes)
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
-        case (_, .copy(let frame)): try giverReceived(frame, at: index, now: now, into: &outputs)
-        case (.reading, .request), (.examining, .request), (.estimating, .request), (.giving, .request):
+        case (_, .copy(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
+        case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request):
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
-            (_, .wider), (.estimating, .greeting), (.giving, .greeting):
+            (_, .wider), (.estimatingSnapshot, .greeting), (.sendingSnapshot, .greeting):
             throw MalformedInput("a frame that is out of place")
         }
     }

@@ -75,11 +75,9 @@ public struct Sync {
     let configuration: SyncConfiguration
     let limits: Limits
     /// This node gives and takes copies of the database.
-    let copies: Bool
-    /// As `MemberTraits.region`, where it does.
-    let region: UInt64
-    var taker = CopyTaker()
-    var giver = CopyGiver()
+    let usesSnapshots: Bool
+    var snapshotReceiver: SnapshotReceiver
+    var snapshotSender: SnapshotSender
     var random: Random
     var chaos: Chaos
     var book: DigestBook
@@ -94,20 +92,18 @@ public struct Sync {
     var backlog = Backlog()
     var lacking = LackingPeers()
     var audit: Audit
-    /// Counts what the audit asks our store.
-    var auditSerial: UInt64 = 0
     /// What was let go of since the queue was last asked how far it is.
     var released: [ActorID: IntervalSet] = [:]
     /// Nothing was known at the start, and no peer has told yet what there is.
     var isNewcomer: Bool
     var levelPeers: LevelPeers
     var nextNumber: UInt64 = 0
-    private var round: Round
+    var round: Round
     /// Peers that are left alone for a while: they were full, or a session with them broke.
     private var restUntil: [(peer: ActorID, until: Instant)] = []
 
     /// When sessions are opened.
-    private struct Round: Sendable {
+    struct Round: Sendable {
         /// The next round; earlier timers are stale.
         var next: Instant?
         /// The last session that was opened, and what we knew then.
@@ -125,8 +121,9 @@ public struct Sync {
         envelope = Envelope(cluster: configuration.cluster, kind: .sync)
         self.configuration = configuration.sync.sane
         limits = configuration.limits
-        copies = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.copies)
-        region = copies ? MemberTraits(configuration.attributes).region : 0
+        usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.copies)
+        snapshotReceiver = SnapshotReceiver(configuration: configuration.sync.sane, region: MemberTraits(configuration.attributes).region)
+        snapshotSender = SnapshotSender(thresholdBytes: configuration.sync.copyBytes, limits: configuration.limits)
         self.random = random
         chaos = Chaos(configuration.chaos, random: random)
         book = DigestBook(own: fingerprint)
@@ -186,7 +183,7 @@ public struct Sync {
         precondition(book.differences.count <= DigestBook.differencesLimit, "remembered differences are within their bound")
         catchUp.checkInvariants()
         audit.checkInvariants()
-        if let id = taker.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a copy comes by a session") }
+        if let id = snapshotReceiver.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a copy comes by a session") }
         for (index, session) in own.enumerated() {
             for other in own[(index + 1)...] {
                 precondition(session.asked.restricting(other.asked).isEmpty, "no version is asked from two servers at once")
@@ -197,9 +194,9 @@ public struct Sync {
     // MARK: Rounds
 
     /// No round before this: the pause after the last session.
-    private var earliestRound: Instant { round.lastOpened.map { $0 + round.pause } ?? Instant.zero }
+    var earliestRound: Instant { round.lastOpened.map { $0 + round.pause } ?? Instant.zero }
 
-    private mutating func jittered(_ duration: Duration) -> Duration {
+    mutating func jittered(_ duration: Duration) -> Duration {
         duration + random.duration(in: .zero...(duration * max(0, configuration.jitterPercent) / 100))
     }
 
@@ -257,11 +254,8 @@ public struct Sync {
         levelPeers.age(to: now, sessions: own)
         backlog.prune(context.ledger, now: now)
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
-        if copies {
-            tendTaking(now: now, ledger: context.ledger, into: &outputs)
-            tendGiving(now: now, into: &outputs)
-        }
-        if own.count < limits.ownSessions, now >= earliestRound, !taker.excludesVersions, !chaos.point(.roundSkipped),
+        if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
+        if own.count < limits.ownSessions, now >= earliestRound, !snapshotReceiver.excludesVersions, !chaos.point(.roundSkipped),
             let server = chooseServer(now: now, members: context.members)
         {
             // A session that asked and changed nothing is repeated after ever longer pauses, or a peer with something that our
@@ -275,7 +269,7 @@ public struct Sync {
             open(server, now: now, context: context, into: &outputs)
         }
         let isDifferent = !book.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
-        let pause = isDifferent || taker.sought != nil ? round.pause : configuration.maximumInterval
+        let pause = isDifferent || snapshotReceiver.sought != nil ? round.pause : configuration.maximumInterval
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
 
@@ -285,7 +279,7 @@ public struct Sync {
         func isAvailable(_ peer: ActorID) -> Bool {
             peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
         }
-        if let giver = taker.sought, isAvailable(giver), let member = members.member(giver) { return member }
+        if let sender = snapshotReceiver.sought, isAvailable(sender), let member = members.member(sender) { return member }
         let ripe = book.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
         // Whoever was heard from lately is there: of the others most may be gone, when many are.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
@@ -297,7 +291,7 @@ public struct Sync {
             round.newcomer = nil
             if isAvailable(newcomer), let member = members.member(newcomer) { return member }
         }
-        if let voter = voter(among: members, isAvailable) { return voter }
+        if let voter = audit.nextVoter(among: members, isAvailable) { return voter }
         guard audit.isHurried || (round.lastOpened.map { now - $0 >= configuration.maximumInterval } ?? true) else { return nil }
         guard let member = random.element(of: members), isAvailable(member.actor) else { return nil }
         return member
@@ -323,7 +317,7 @@ public struct Sync {
     private static let greetingTimeout = Duration.seconds(4)
 
     /// How long a session may bring nothing.
-    private func patience(with id: SessionID) -> Duration {
+    func patience(with id: SessionID) -> Duration {
         if case .greeting? = own.first(where: { $0.id == id })?.state { return min(Self.greetingTimeout, configuration.sessionTimeout) }
         return configuration.sessionTimeout
     }
@@ -337,105 +331,5 @@ public struct Sync {
     func write(_ writer: ByteWriter, to id: SessionID, into outputs: inout [Output]) {
         outputs.append(.write(id, bytes: writer.bytes))
         outputs.append(.measure(.sent(.sync, bytes: writer.count)))
-    }
-
-    // MARK: Ends of sessions
-
-    private mutating func finished(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
-        if let index = served.firstIndex(where: { $0.id == id }) {
-            outputs.append(.finish(id))
-            giverFinished(served.remove(at: index), now: now, into: &outputs)
-        } else if let index = own.firstIndex(where: { $0.id == id }) {
-            let session = own.remove(at: index)
-            guard session.isActive else { return }
-            // The server stopped in the middle, for reasons of its own.
-            outputs.append(.finish(id))
-            broke(session, now: now, into: &outputs)
-        }
-    }
-
-    private mutating func lost(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
-        served.removeAll { $0.id == id }
-        guard let index = own.firstIndex(where: { $0.id == id }) else { return }
-        let session = own.remove(at: index)
-        if session.isActive { broke(session, now: now, into: &outputs) }
-    }
-
-    private mutating func broke(_ session: ClientSession, now: Instant, into outputs: inout [Output]) {
-        var session = session
-        // One that has brought nothing yet says nothing about what the peer has: the pause to the next does not grow by it.
-        if session.chunks == 0 {
-            session.hasAsked = false
-            lacking.gotNothing(from: session.server.actor)
-        }
-        end(session, restFor: configuration.retryAfter, now: now, into: &outputs)
-    }
-
-    /// Drops a session in both directions at once.
-    mutating func reset(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
-        outputs.append(.reset(id))
-        lost(id, now: now, into: &outputs)
-    }
-
-    /// Accounts for an own session that is over, and looks for another server soon.
-    mutating func end(_ session: ClientSession, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {
-        outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
-        catchUp.forsake(session.id)
-        audit.end(session.id)
-        if copies { takerLost(session, isThrough: rest == .zero, now: now, into: &outputs) }
-        if session.hasAsked { round.hasAsked = true }
-        let rest = max(rest, session.isCostly ? configuration.maximumInterval : .zero)
-        if rest > .zero { self.rest(session.server.actor, until: now + rest) }
-        if !book.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
-    }
-
-    private mutating func checkProgress(of id: SessionID, now: Instant, into outputs: inout [Output]) {
-        guard
-            let heardAt = own.first(where: { $0.id == id })?.heardAt ?? served.first(where: { $0.id == id })?.heardAt
-        else { return }
-        let deadline = heardAt + patience(with: id)
-        if deadline <= now {
-            reset(id, now: now, into: &outputs)
-        } else {
-            outputs.append(.schedule(.session(id), at: deadline))
-        }
-    }
-
-    private mutating func received(_ id: SessionID, _ bytes: [UInt8], now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        outputs.append(.measure(.received(.sync, bytes: bytes.count)))
-        if let index = own.firstIndex(where: { $0.id == id }) {
-            if own[index].isActive, chaos.point(.sessionAbandoned) { return reset(id, now: now, into: &outputs) }
-            own[index].heardAt = now
-            own[index].decoder.append(bytes)
-            read(own[index].server.address, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
-                // An earlier frame may have ended the session.
-                guard let index = sync.own.firstIndex(where: { $0.id == id }) else { return false }
-                guard let frame = try sync.own[index].decoder.next() else { return false }
-                try sync.clientReceived(frame, at: index, now: now, context: context, into: &outputs)
-                return true
-            }
-        } else if let index = served.firstIndex(where: { $0.id == id }) {
-            served[index].heardAt = now
-            served[index].decoder.append(bytes)
-            read(served[index].client, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
-                guard let index = sync.served.firstIndex(where: { $0.id == id }) else { return false }
-                guard let frame = try sync.served[index].decoder.next() else { return false }
-                try sync.serverReceived(frame, at: index, now: now, context: context, into: &outputs)
-                return true
-            }
-        }
-    }
-
-    /// Takes frames until `next` says that there is none; drops the session when one is malformed.
-    private mutating func read(
-        _ peer: Address, _ id: SessionID, now: Instant, into outputs: inout [Output],
-        next: (inout Sync, inout [Output]) throws(MalformedInput) -> Bool
-    ) {
-        do throws(MalformedInput) {
-            while try next(&self, &outputs) {}
-        } catch {
-            outputs.append(.notify(.malformed(from: peer, reason: "a sync session: \(error)")))
-            reset(id, now: now, into: &outputs)
-        }
     }
 }

@@ -109,20 +109,6 @@ extension ActorNeeds {
 }
 
 extension ReadRequest.Want {
-    var actor: ActorID {
-        switch self {
-        case .versions(let actor, _), .sequences(let actor, _, _): actor
-        }
-    }
-
-    /// The versions that it is about.
-    var versions: ClosedRange<UInt64> {
-        switch self {
-        case .versions(_, let versions): versions
-        case .sequences(_, let version, _): version...version
-        }
-    }
-
     /// What of the want is not on disk.
     fileprivate func without(_ ledger: VersionLedger) -> [Self] {
         guard let entry = ledger[actor] else { return [self] }

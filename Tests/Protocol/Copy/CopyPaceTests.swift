@@ -56,7 +56,7 @@ import Testing
         for number in UInt64(0)..<2 { _ = try pair.askAsAnother(number) }
         for _ in 0..<3 { pair.talk() }
         #expect(pair.news.last == .declined(reason: "\(Sample.address(1)) gives copies to others"))
-        #expect(pair.taker.sync.taker.notBefore <= pair.taker.now + CopyLimits.busyPause && pair.taker.sync.taker.tried.isEmpty)
+        #expect(pair.taker.sync.snapshotReceiver.notBefore <= pair.taker.now + CopyLimits.busyPause && pair.taker.sync.snapshotReceiver.tried.isEmpty)
     }
 
     @Test("copy: a taker earns time by what it has taken, but none for taking nothing")
@@ -77,7 +77,7 @@ import Testing
     @Test("copy: a second taker that comes early shares it, and nothing is forgotten")
     func early() throws {
         breakOff(at: 50_000)
-        let name = try #require(pair.giver.sync.giver.made?.name)
+        let name = try #require(pair.giver.sync.snapshotSender.snapshot?.name)
         #expect(try pair.askAsAnother(0) == .offer(copy: name, offset: 0, databaseBytes: 50_000))
         pair.talk()
         #expect(pair.news.last == installed && pair.held == 0..<400_000)
@@ -86,7 +86,7 @@ import Testing
     @Test("copy: who asks for what is forgotten is turned away, and is given a new one as soon as the first taker is through")
     func late() throws {
         breakOff(at: 200_000)
-        let name = try #require(pair.giver.sync.giver.made?.name)
+        let name = try #require(pair.giver.sync.snapshotSender.snapshot?.name)
         #expect(try pair.askAsAnother(0) == .decline(.busy))
         #expect(try pair.askAsAnother(1, resuming: (name, 1_024)) == .decline(.busy))
         pair.talk()
@@ -112,7 +112,7 @@ import Testing
     @Test("copy: a session that broke unnoticed does not end the copy when its last thanks arrive")
     func stale() throws {
         breakOff(at: 200_000)
-        let name = try #require(pair.giver.sync.giver.made?.name)
+        let name = try #require(pair.giver.sync.snapshotSender.snapshot?.name)
         _ = try pair.askAsAnother(0, resuming: (name, UInt64(pair.written.count)))
         breakOff(at: 300_000)
         pair.giver.receive(SessionID(.peer, 1_000), .copy(.more))

@@ -92,7 +92,7 @@ import Testing
         pair.pass(CopyLimits.stall, atTaker: true)
         #expect(pair.news.last == .abandoned(reason: "nothing has come from \(giver) for 60 s"))
         #expect(pair.tasks.last == .dropTaken)
-        #expect(pair.taker.sync.taker.sought == nil)
+        #expect(pair.taker.sync.snapshotReceiver.sought == nil)
     }
 
     @Test("copy: what has come is dropped once others have brought all versions, and not before", arguments: [1, 2] as [UInt64])
@@ -103,7 +103,7 @@ import Testing
         pair.taker.context.ledger.apply(.completed(Sample.actor(1), versions: first...1_000_000))
         pair.pass(.seconds(20), atTaker: true)
         #expect((pair.news.last == .abandoned(reason: "versions have brought everything meanwhile")) == (first == 1))
-        #expect((pair.taker.sync.taker.sought == nil) == (first == 1))
+        #expect((pair.taker.sync.snapshotReceiver.sought == nil) == (first == 1))
     }
 
     @Test("copy: a pause overtakes it and a resumption does not; one that is refused for that bars no other for long")
@@ -126,7 +126,7 @@ import Testing
         pair.talk()
         #expect(kept == [false, true, true])
         #expect(pair.news.last == .abandoned(reason: "a table is paused"))
-        #expect(pair.taker.sync.taker.notBefore == pair.taker.now + CopyLimits.pause)
+        #expect(pair.taker.sync.snapshotReceiver.notBefore == pair.taker.now + CopyLimits.pause)
     }
 
     @Test("copy: a store that fails at any step leaves it to versions", arguments: 0..<4)
@@ -173,7 +173,7 @@ import Testing
             if number < 2 { harness.handle(.copyAnswered(.facts(pair.facts), .estimate(id))) }
             for case .copy(let frame) in try harness.written(isFirst: false) { answers.append(frame) }
         }
-        let name = try #require(harness.sync.giver.made?.name)
+        let name = try #require(harness.sync.snapshotSender.snapshot?.name)
         let offer = CopyFrame.offer(copy: name, offset: 0, databaseBytes: 50_000)
         #expect(answers == [offer, offer, .decline(.busy)])
     }

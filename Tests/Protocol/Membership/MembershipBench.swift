@@ -79,7 +79,7 @@ final class MembershipBench {
 
     /// Begins the next period; returns the number of the member that is probed, and the outputs.
     func probe() throws -> (target: UInt64, sequence: UInt64, outputs: [Membership.Output]) {
-        now = machine.probeDue
+        now = machine.prober.periodEnd
         let outputs = handle(.deadlinePassed(.probe(life: machine.life)))
         for sent in outputs.packets {
             if case .ping(let sequence, let target, _) = sent.packet.body, !sent.reliably { return (target.high, sequence, outputs) }

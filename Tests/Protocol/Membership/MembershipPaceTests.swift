@@ -35,7 +35,7 @@ import Testing
     func ending() throws {
         let bench = bench(lateBy: [300, 300])
         bench.receive(.gossip, from: 1, claims: [Bench.claim(0, .suspect, incarnation: Pace.step, by: [1])])
-        bench.machine.probeDue = bench.now
+        bench.machine.prober.periodEnd = bench.now
         for _ in 0..<Pace.strainLimit {
             #expect(bench.machine.identity.incarnation == 2 * Pace.step)
             let (target, sequence, _) = try bench.probe()
@@ -72,7 +72,7 @@ import Testing
     @Test("pace: a probe whose other ways had no time makes no suspect (milliseconds until its timer)", arguments: [500, 900])
     func lateProbe(wait: Int) throws {
         let bench = bench()
-        bench.machine.probeDue = bench.now
+        bench.machine.prober.periodEnd = bench.now
         let (target, sequence, _) = try bench.probe()
         bench.fire(.probeTimeout(sequence: sequence), after: .milliseconds(wait))
         _ = try bench.probe()
@@ -88,7 +88,7 @@ import Testing
         bench.receive(.list(wantsAnswer: false), from: 1, claims: (2...members).map { Bench.claim($0, .alive) })
         bench.receive(.gossip, from: 1, claims: (2..<2 + objections).map { Bench.claim($0, .suspect, by: [1]) })
         bench.receive(.gossip, from: 1, claims: (2..<2 + objections).map { Bench.claim($0, .alive, incarnation: 1) })
-        bench.machine.probeDue = bench.now + .seconds(seconds)
+        bench.machine.prober.periodEnd = bench.now + .seconds(seconds)
         let target = try bench.probe().target
         for _ in 0..<probes {
             #expect(bench.state(of: target) == .alive)
@@ -117,7 +117,7 @@ import Testing
             }
         }
         // That of a member costs no tries.
-        #expect(calls(to: 900, beside: 19, in: 100) > 0 && bench.machine.searches < 20)
+        #expect(calls(to: 900, beside: 19, in: 100) > 0 && bench.machine.discovery.searches < 20)
         #expect(calls(to: 902, in: 8) == 8)
         #expect((20...100).contains(calls(to: 902, in: 200)))
         #expect(calls(to: 901, in: 8) == 8)

@@ -126,14 +126,14 @@ import Testing
     func estimate() throws {
         var estimate = RoundTripEstimate()
         #expect(estimate.smoothed == nil)
-        #expect(estimate.patience == nil)
+        #expect(estimate.timeout == nil)
         estimate.observe(.milliseconds(100))
         #expect(estimate.smoothed == .milliseconds(100))
-        #expect(estimate.patience == .milliseconds(300))
+        #expect(estimate.timeout == .milliseconds(300))
         for _ in 0..<100 { estimate.observe(.milliseconds(10)) }
         let smoothed = try #require(estimate.smoothed)
         #expect((.milliseconds(9)...Duration.milliseconds(11)).contains(smoothed))
-        #expect(try #require(estimate.patience) < .milliseconds(12))
+        #expect(try #require(estimate.timeout) < .milliseconds(12))
         for wild in [Duration.zero, .seconds(-5), .seconds(Int64.max / 2)] { estimate.observe(wild) }
         #expect(try #require(estimate.smoothed) > .zero)
     }

@@ -70,7 +70,7 @@ import Testing
         let (_, _, outputs) = try bench.probe()
         #expect(outputs.notices == [.memberSuspected(record)])
         #expect(bench.state(of: target) == .suspect)
-        #expect(bench.machine.doubt == 0)
+        #expect(bench.machine.prober.localHealth == 0)
         // The suspect is told at once.
         let told = try #require(outputs.packets.first { $0.address == record.address && $0.reliably })
         #expect(told.packet.claims.first == Bench.claim(target, .suspect, by: [0]))
@@ -135,15 +135,15 @@ import Testing
         bench.meet(2)
         _ = try bench.probe()
         _ = try bench.probe()
-        #expect(bench.machine.doubt == 1)
-        #expect(bench.machine.probeDue - bench.now == .seconds(2))
+        #expect(bench.machine.prober.localHealth == 1)
+        #expect(bench.machine.prober.periodEnd - bench.now == .seconds(2))
         let (target, sequence, outputs) = try bench.probe()
-        #expect(bench.machine.doubt == 2)
+        #expect(bench.machine.prober.localHealth == 2)
         #expect(outputs.time(of: .probeTimeout(sequence: sequence)) == bench.now + .milliseconds(1_500))
         bench.receive(.acknowledgement(sequence: sequence, subject: Bench.record(target).actor, digest: .zero), from: target)
-        #expect(bench.machine.doubt == 1)
+        #expect(bench.machine.prober.localHealth == 1)
         for _ in 0..<20 { bench.machine.adjustDoubt(by: 1) }
-        #expect(bench.machine.doubt == bench.machine.configuration.healthCap)
+        #expect(bench.machine.prober.localHealth == bench.machine.configuration.healthCap)
     }
 
     @Test("probe: a process that stood still accuses nobody")
@@ -154,7 +154,7 @@ import Testing
         bench.receive(.gossip, from: target, claims: [Bench.claim(3, .suspect, by: [9])])
         bench.fire(.probe(life: bench.machine.life), after: .seconds(30))
         #expect(bench.state(of: target) == .alive)
-        #expect(bench.machine.doubt == 1)
+        #expect(bench.machine.prober.localHealth == 1)
         let outputs = bench.handle(.deadlinePassed(.suspicion(Bench.record(3).actor)))
         #expect(bench.state(of: 3) == .suspect)
         let next = try #require(outputs.time(of: .suspicion(Bench.record(3).actor)))
@@ -209,7 +209,7 @@ import Testing
         let target = Bench.record(2)
         let request = MembershipPacket.Body.pingRequest(sequence: 5, target: target.actor, address: target.address, patience: .seconds(1))
         bench.receive(request, from: 1)
-        let sequence = bench.machine.lastSequence
+        let sequence = bench.machine.prober.lastSequence
         let second = bench.fire(.relayTimeout(sequence: sequence), after: .milliseconds(600))
         #expect(second.time(of: .relayTimeout(sequence: sequence)) == bench.now + .milliseconds(400))
         bench.fire(.relayTimeout(sequence: sequence), after: .milliseconds(400))

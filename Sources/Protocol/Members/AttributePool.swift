@@ -64,3 +64,13 @@ struct AttributePool: Sendable {
         free.append(index)
     }
 }
+
+extension MemberAttributes {
+    /// A hash; 0 of none.
+    var digest: UInt64 {
+        guard !isEmpty else { return 0 }
+        var hasher = Fingerprint.Hasher(seed: 0x6174_7472_6962)
+        hasher.combine(bytes)
+        return hasher.finish().low
+    }
+}

@@ -12,7 +12,7 @@ struct RoundTripEstimate: Hashable, Sendable {
     var smoothed: Duration? { mean > 0 ? .microseconds(Int64(mean)) : nil }
 
     /// How long to wait for an answer; nil before the first sample.
-    var patience: Duration? { mean > 0 ? .microseconds(Int64(mean) + 4 * Int64(deviation)) : nil }
+    var timeout: Duration? { mean > 0 ? .microseconds(Int64(mean) + 4 * Int64(deviation)) : nil }
 
     /// Takes note of one measured round trip. Longer ones than an hour, and none at all, count as such.
     mutating func observe(_ roundTrip: Duration) {

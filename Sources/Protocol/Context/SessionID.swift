@@ -1,0 +1,16 @@
+/// A bidirectional stream. The node numbers the ones that it opens upwards from zero with `initiator == .node`;
+/// the engine numbers those that peers open, with `initiator == .peer`.
+public struct SessionID: Hashable, Sendable, Comparable {
+    public enum Initiator: UInt8, Hashable, Sendable { case node, peer }
+    public let initiator: Initiator
+    public let number: UInt64
+
+    public init(_ initiator: Initiator, _ number: UInt64) {
+        self.initiator = initiator
+        self.number = number
+    }
+
+    public static func < (left: SessionID, right: SessionID) -> Bool {
+        (left.initiator.rawValue, left.number) < (right.initiator.rawValue, right.number)
+    }
+}

@@ -1,0 +1,15 @@
+extension ReadRequest.Want {
+    var actor: ActorID {
+        switch self {
+        case .versions(let actor, _), .sequences(let actor, _, _): actor
+        }
+    }
+
+    /// The versions that it is about.
+    var versions: ClosedRange<UInt64> {
+        switch self {
+        case .versions(_, let versions): versions
+        case .sequences(_, let version, _): version...version
+        }
+    }
+}

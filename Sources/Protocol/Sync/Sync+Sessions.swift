@@ -1,0 +1,108 @@
+/// What client and server sessions have in common: reading frames, timeouts, and the ways in which a session ends.
+extension Sync {
+    mutating func finished(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
+        if let index = served.firstIndex(where: { $0.id == id }) {
+            outputs.append(.finish(id))
+            served.remove(at: index)
+            var actions: [SnapshotAction] = []
+            snapshotSender.sessionFinished(id, into: &actions)
+            perform(actions, now: now, into: &outputs)
+        } else if let index = own.firstIndex(where: { $0.id == id }) {
+            let session = own.remove(at: index)
+            guard session.isActive else { return }
+            // The server stopped in the middle, for reasons of its own.
+            outputs.append(.finish(id))
+            broke(session, now: now, into: &outputs)
+        }
+    }
+
+    mutating func lost(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
+        served.removeAll { $0.id == id }
+        snapshotSender.sessionLost(id)
+        guard let index = own.firstIndex(where: { $0.id == id }) else { return }
+        let session = own.remove(at: index)
+        if session.isActive { broke(session, now: now, into: &outputs) }
+    }
+
+    private mutating func broke(_ session: ClientSession, now: Instant, into outputs: inout [Output]) {
+        var session = session
+        // One that has brought nothing yet says nothing about what the peer has: the pause to the next does not grow by it.
+        if session.chunks == 0 {
+            session.hasAsked = false
+            lacking.gotNothing(from: session.server.actor)
+        }
+        end(session, restFor: configuration.retryAfter, now: now, into: &outputs)
+    }
+
+    /// Drops a session in both directions at once.
+    mutating func reset(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
+        outputs.append(.reset(id))
+        lost(id, now: now, into: &outputs)
+    }
+
+    /// Accounts for an own session that is over, and looks for another server soon.
+    mutating func end(_ session: ClientSession, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {
+        outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
+        catchUp.forsake(session.id)
+        audit.end(session.id)
+        if usesSnapshots {
+            var actions: [SnapshotAction] = []
+            snapshotReceiver.sessionEnded(session.id, with: session.server.actor, isComplete: rest == .zero, now: now, into: &actions)
+            perform(actions, now: now, into: &outputs)
+        }
+        if session.hasAsked { round.hasAsked = true }
+        let rest = max(rest, session.isCostly ? configuration.maximumInterval : .zero)
+        if rest > .zero { self.rest(session.server.actor, until: now + rest) }
+        if !book.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
+    }
+
+    mutating func checkProgress(of id: SessionID, now: Instant, into outputs: inout [Output]) {
+        guard
+            let heardAt = own.first(where: { $0.id == id })?.heardAt ?? served.first(where: { $0.id == id })?.heardAt
+        else { return }
+        let deadline = heardAt + patience(with: id)
+        if deadline <= now {
+            reset(id, now: now, into: &outputs)
+        } else {
+            outputs.append(.schedule(.session(id), at: deadline))
+        }
+    }
+
+    mutating func received(_ id: SessionID, _ bytes: [UInt8], now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        outputs.append(.measure(.received(.sync, bytes: bytes.count)))
+        if let index = own.firstIndex(where: { $0.id == id }) {
+            if own[index].isActive, chaos.point(.sessionAbandoned) { return reset(id, now: now, into: &outputs) }
+            own[index].heardAt = now
+            own[index].decoder.append(bytes)
+            read(own[index].server.address, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
+                // An earlier frame may have ended the session.
+                guard let index = sync.own.firstIndex(where: { $0.id == id }) else { return false }
+                guard let frame = try sync.own[index].decoder.next() else { return false }
+                try sync.clientReceived(frame, at: index, now: now, context: context, into: &outputs)
+                return true
+            }
+        } else if let index = served.firstIndex(where: { $0.id == id }) {
+            served[index].heardAt = now
+            served[index].decoder.append(bytes)
+            read(served[index].client, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
+                guard let index = sync.served.firstIndex(where: { $0.id == id }) else { return false }
+                guard let frame = try sync.served[index].decoder.next() else { return false }
+                try sync.serverReceived(frame, at: index, now: now, context: context, into: &outputs)
+                return true
+            }
+        }
+    }
+
+    /// Takes frames until `next` says that there is none; drops the session when one is malformed.
+    private mutating func read(
+        _ peer: Address, _ id: SessionID, now: Instant, into outputs: inout [Output],
+        next: (inout Sync, inout [Output]) throws(MalformedInput) -> Bool
+    ) {
+        do throws(MalformedInput) {
+            while try next(&self, &outputs) {}
+        } catch {
+            outputs.append(.notify(.malformed(from: peer, reason: "a sync session: \(error)")))
+            reset(id, now: now, into: &outputs)
+        }
+    }
+}

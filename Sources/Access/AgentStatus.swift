@@ -11,6 +11,8 @@ public struct AgentStatus: Hashable, Sendable {
     public var queueLength: Int
     /// Versions that wait for a table or column that is not in the schema here yet.
     public var waitingVersions: Int
+    /// The tables that those versions need and the local schema lacks.
+    public var missingTables: [String] = []
     /// Values and rows of other nodes that no table here takes as they are.
     public var heldValues: Int
     /// How long the versions of other nodes took to be applied here: what 99 of 100 of the last two minutes did not

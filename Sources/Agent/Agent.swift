@@ -160,6 +160,7 @@ public struct Agent: Sendable {
         }
         if failure != .identityTaken { notifier.send("STOPPING=1") }
         await doors.close()
+        if failure == .identityTaken { throw AgentError.identityTaken(path: configuration.database.path) }
         if let failure { throw AgentError.storageFailed(path: configuration.database.path, reason: failure.description) }
     }
 

@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaWeb
 
 @_exported import struct PatinaProtocol.ActorID
+@_exported import struct PatinaProtocol.ErrorCode
 @_exported import struct PatinaProtocol.Statement
 @_exported import enum PatinaProtocol.Value
 

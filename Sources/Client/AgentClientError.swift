@@ -72,18 +72,11 @@ extension AgentClientError {
         }
     }
 
-    /// Waiting does not mend that, unless the connection merely ended meanwhile, in GnuTLS's words.
-    var isDisagreementOnTLS: Bool {
-        guard case .unreachable(_, let reason) = self, reason.hasPrefix("TLS failed: ") else { return false }
-        return !["terminated", "pull function", "push function"].contains { reason.contains($0) }
-    }
-
     init(_ error: HTTPClientError, _ place: String) {
         switch error {
         case .unsendable(let reason): self = .misuse("this request cannot be sent: \(reason)")
         case .unreachable(let reason): self = .unreachable(request: place, reason: reason)
-        // In GnuTLS's words. Unlike what it says of certificates, these may come when the request has long been read.
-        case .refused(let reason) where reason.hasSuffix("Internal error") || reason.hasSuffix("Bad record MAC"):
+        case .refused where error.mayFollowRequest:
             self = .broken(request: place, reason: error.description)
         case .refused:
             let advice =
@@ -97,12 +90,27 @@ extension AgentClientError {
     }
 
     /// What an answer without success means. Agents say why in text, in `{"error":…}` or, of a transaction, in `{"results":[{"error":…}]}`.
-    static func refusal(_ status: Int, _ body: [UInt8], _ place: String) -> AgentClientError {
+    static func refusal(_ head: ClientResponseHead, _ body: [UInt8], _ place: String) -> AgentClientError {
         var reason = String(decoding: body.prefix(2_000), as: UTF8.self)
         while reason.last?.isWhitespace ?? false { reason.removeLast() }
         if let answer = try? JSONValue(json: body) {
             reason = answer["error"]?.string ?? answer["results"]?.array?.lazy.compactMap { $0["error"]?.string }.first ?? reason
         }
-        return .refused(request: place, status: status, reason: reason)
+        return .refused(request: place, status: head.status, reason: reason).with(head.errorCode)
+    }
+}
+
+/// Classifies TLS failures by GnuTLS's own descriptions.
+extension HTTPClientError {
+    /// Unlike certificate errors, these TLS alerts can arrive after the server has read the request.
+    fileprivate var mayFollowRequest: Bool {
+        guard case .refused(let reason) = self else { return false }
+        return reason.hasSuffix("Internal error") || reason.hasSuffix("Bad record MAC")
+    }
+
+    /// The two sides rejected each other's TLS settings, so a retry cannot help. False if the connection only closed during the handshake.
+    var isTLSMismatch: Bool {
+        guard case .refused(let reason) = self, !mayFollowRequest else { return false }
+        return !["terminated", "pull function", "push function"].contains { reason.contains($0) }
     }
 }

@@ -44,17 +44,41 @@ public struct SubscriptionRequest: Sendable {
 /// Why there is no subscription.
 public enum SubscriptionRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     /// SQLite does not take the statement, or it is none that can be followed.
-    case query(String)
+    case query(String, code: ErrorCode = .invalidStatement)
+    /// The token lacks a right, or the request names a table that is hidden from the token.
+    case forbidden(String)
     case unknown(SubscriptionID)
     /// A client wants to go on with a query that nobody follows.
     case nothingToResume
-    /// A limit is reached, or the node is on its way down: later it may work.
+    /// A limit is reached. The request may succeed later.
+    case overloaded(String)
+    /// The node is shutting down.
     case unavailable(String)
     case storage(String)
 
+    init(_ error: StoreError) {
+        if error.isForbidden {
+            self = .forbidden(error.description)
+        } else {
+            self = error.isFatal ? .storage(error.description) : .query(error.description, code: error.code)
+        }
+    }
+
+    public var code: ErrorCode {
+        switch self {
+        case .query(_, let code): code
+        case .forbidden: .forbidden
+        case .unknown: .notFound
+        case .nothingToResume: .historyLost
+        case .overloaded: .overloaded
+        case .unavailable: .unavailable
+        case .storage: .storageFailed
+        }
+    }
+
     public var description: String {
         switch self {
-        case .query(let reason), .unavailable(let reason), .storage(let reason): reason
+        case .query(let reason, _), .forbidden(let reason), .overloaded(let reason), .unavailable(let reason), .storage(let reason): reason
         case .unknown(let id): "could not find subscription with id \(id)"
         case .nothingToResume: "a `from` query param was supplied, but no existing subscription found"
         }
@@ -123,14 +147,14 @@ public enum SubscriptionPart: Sendable {
 /// Why a stream ends.
 public enum SubscriptionEnd: Hashable, Sendable {
     /// For good; the client has to begin anew, with the rows.
-    case failed(String)
+    case failed(String, code: ErrorCode = .historyLost)
     /// The node goes away: the client can go on from its last change, here after a restart.
     case interrupted
 
     /// The same for a client whose stream has not begun.
     var refusal: SubscriptionRefusal {
         switch self {
-        case .failed(let reason): .storage(reason)
+        case .failed(let reason, _): .storage(reason)
         case .interrupted: .unavailable("the node is on its way down")
         }
     }

@@ -98,13 +98,13 @@ extension Subscriptions {
     /// What clients are told, with what they can do.
     static func refusal(_ error: StoreError) -> SubscriptionRefusal {
         switch error.ofReader {
-        case .busy(let message): .unavailable(message)
+        case .busy(let message): .overloaded(message)
         case .corrupt(let message): .storage(message)
         case .sqlite(_, let message, _):
             .query(
                 "the query fails on the rows that are there now (\(message)): mend the row, or let the query pass over such rows, and "
-                    + "subscribe again")
-        case let other: .query(other.description)
+                    + "subscribe again", code: error.code)
+        case let other: .query(other.description, code: other.code)
         }
     }
 
@@ -113,7 +113,7 @@ extension Subscriptions {
         if !subscription.clients.isEmpty, endings.count < Self.endingLimit {
             endings.append((String(subscription.plan.text.prefix(200)), refusal.description))
         }
-        for client in subscription.clients { client.sink.end(.failed(refusal.description)) }
+        for client in subscription.clients { client.sink.end(.failed(refusal.description, code: refusal.code)) }
         refuseStarting(subscription, refusal)
         remove(subscription)
     }

@@ -50,7 +50,7 @@ extension Subscriptions {
             store(subscription)
         }
         guard subscription.storedBytes + subscription.countedBytes <= limits.resultBytes else { throw tooMuchMemory }
-        refuseStarting(subscription, .unavailable("the results of other followed queries have taken the memory: try again later"))
+        refuseStarting(subscription, .overloaded("the results of other followed queries have taken the memory: try again later"))
         subscription.idleSince = now()
         return false
     }

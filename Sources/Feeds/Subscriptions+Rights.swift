@@ -1,16 +1,6 @@
 import PatinaProtocol
 import PatinaStore
 
-extension SubscriptionRefusal {
-    private static let forbiddenMark = "forbidden: "
-
-    /// A refusal for lack of rights. No case of its own: whoever told all of them apart before still does.
-    package static func forbidden(_ reason: String) -> SubscriptionRefusal { .query(forbiddenMark + reason) }
-
-    /// The token lacks a right, or the request names a table that the token does not know.
-    package var isForbidden: Bool { if case .query(let reason) = self { reason.hasPrefix(Self.forbiddenMark) } else { false } }
-}
-
 /// Clients with tokens. Those that may follow the same query share it with each other, and with those who need no token.
 extension Subscriptions {
     /// As `subscribe`. A subscription that the token may not follow is one that nobody knows.
@@ -37,8 +27,7 @@ extension Subscriptions {
 
     private func admit(_ query: Statement, _ rights: Rights) throws(SubscriptionRefusal) {
         do throws(StoreError) { try evaluator.connection.admit(query.sql, rights) } catch {
-            if error.isForbidden { throw .forbidden(error.description) }
-            throw error.isFatal ? .storage(error.description) : .query(error.description)
+            throw SubscriptionRefusal(error)
         }
         // A plan takes each word for a table that could be one: `SELECT 1 AS x` would be followed only where there is an x.
         let schema = evaluator.schema
@@ -56,9 +45,8 @@ extension Subscriptions {
             guard let subscription = owners[number] else { continue }
             do throws(StoreError) { try evaluator.connection.admit(subscription.query.sql, rights) } catch {
                 if error.isPassing || error.isFatal { throw error }
-                subscription.clients.first { $0.number == number }?.sink.end(.failed(error.description))
-                let refusal: SubscriptionRefusal = error.isForbidden ? .forbidden(error.description) : .query(error.description)
-                starting.first { $0.client.number == number }?.client.sink.refuse(refusal)
+                subscription.clients.first { $0.number == number }?.sink.end(.failed(error.description, code: error.code))
+                starting.first { $0.client.number == number }?.client.sink.refuse(SubscriptionRefusal(error))
                 leave(number)
             }
         }
@@ -68,7 +56,7 @@ extension Subscriptions {
     /// As `follow`.
     package func follow(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
         guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return follow(table, sink) }
-        sink.refuse(.forbidden("no such table: \(table), or this token may not follow it"))
+        sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
         return nil
     }
 

@@ -175,7 +175,7 @@ extension Subscriptions {
                 plan.add(subscription)
                 subscription.touched = .everything
             } catch {
-                end(subscription, .query(error.description))
+                end(subscription, .query(error.description, code: error.code))
             }
         }
     }

@@ -184,13 +184,13 @@ public final class Subscriptions {
         do throws(StoreError) {
             query = try evaluator.connection.examine(statement)
         } catch {
-            throw error.isFatal ? .storage(error.description) : .query(error.description)
+            throw SubscriptionRefusal(error)
         }
         let identity = Self.identity(of: query)
         if let known = byIdentity[Array(identity.utf8)] { return known }
         if isResuming { throw .nothingToResume }
         guard all.count < limits.queries else {
-            throw .unavailable("\(limits.queries) different queries are followed already: try again later")
+            throw .overloaded("\(limits.queries) different queries are followed already: try again later")
         }
         do throws(StoreError) {
             let plan = try plan(for: query)
@@ -205,7 +205,7 @@ public final class Subscriptions {
             add(subscription)
             return subscription
         } catch {
-            throw error.isFatal ? .storage(error.description) : .query(error.description)
+            throw SubscriptionRefusal(error)
         }
     }
 

@@ -38,7 +38,7 @@ extension Subscriptions {
     /// Refuses a table that is not there.
     private func admits(_ table: String, _ sink: any TableSink) -> Bool {
         if evaluator.schema.table(named: table) != nil { return true }
-        sink.refuse(.query("table not found in schema: \(table)"))
+        sink.refuse(.query("table not found in schema: \(table)", code: .noSuchTable))
         return false
     }
 
@@ -69,7 +69,7 @@ extension Subscriptions {
     }
 
     private func tell(_ client: TableClient, _ changed: ChangedRows) {
-        if changed.changesSchema, evaluator.schema.table(named: client.table) == nil { return end(client, "the table was dropped") }
+        if changed.changesSchema, evaluator.schema.table(named: client.table) == nil { return end(client, "the table was dropped", code: .noSuchTable) }
         if changed.missesRows(of: client.table) { return end(client, "more rows changed than can be told: read the table again") }
         let keys = changed.keys(of: client.table)
         guard !keys.isEmpty else { return }
@@ -79,8 +79,8 @@ extension Subscriptions {
         if waiting.count > Self.waitingKeys { end(client, "more than \(Self.waitingKeys) changes wait: read the table again") }
     }
 
-    private func end(_ client: TableClient, _ reason: String) {
-        client.end(.failed(reason))
+    private func end(_ client: TableClient, _ reason: String, code: ErrorCode = .historyLost) {
+        client.end(.failed(reason, code: code))
         tables.removeAll { $0 === client }
     }
 

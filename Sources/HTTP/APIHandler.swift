@@ -69,7 +69,7 @@ final class APIHandler: AnyThreadHandler {
         let verdict = authorization.verdict(on: head)
         if case .refused(let refusal) = verdict { return .refuse(refusal) }
         if let refusal = crossOrigin.refusal(of: head, route) { return .refuse(refusal) }
-        guard let route else { return .refuse(Response(status: 404)) }
+        guard let route else { return .refuse(.empty(404)) }
         if head.method == .options { return .refuse(.allowing(route.methods, status: 204)) }
         guard let operation = route.operation(head.method) else { return .refuse(.allowing(route.methods)) }
         if case .named(let bearer) = verdict, let refusal = refusal(of: bearer, at: route) { return .refuse(refusal) }
@@ -128,9 +128,7 @@ final class APIHandler: AnyThreadHandler {
             if let refusal = refusal(of: bearer, at: route) { return refusal }
             call.bearer = bearer
             // A transaction that has begun is answered: its client has to know whether it was committed.
-            let never: TokenBearer.Watch = { _ in {} }
-            let (watch, name) = (route.nature == .writes ? never : bearer.watch, bearer.rights.name)
-            call.exchange = call.exchange.relayed(revokedBy: watch) { $0.naming(name) }
+            if route.nature != .writes { call.exchange = call.exchange.relayed(revokedBy: bearer.watch) }
             return nil
         }
     }

@@ -18,8 +18,8 @@ struct Authorization: Sendable {
     func verdict(on head: RequestHead) -> Verdict {
         if let endpointName, let requested = head.value(of: "x-corrosion-requested-endpoint-name") {
             // What was not UTF-8 has replacement characters by now.
-            guard !requested.unicodeScalars.contains("\u{FFFD}") else { return .refused(Response(status: 400)) }
-            guard requested == endpointName else { return .refused(Response(status: 421)) }
+            guard !requested.unicodeScalars.contains("\u{FFFD}") else { return .refused(.empty(400)) }
+            guard requested == endpointName else { return .refused(.empty(421)) }
         }
         let given = head.authorization
         guard given.count <= 1 else { return .refused(.text(400, "more than one authorization header")) }

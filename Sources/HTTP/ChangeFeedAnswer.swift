@@ -16,6 +16,7 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
     private let heartbeat: Heartbeat
+    private let inlineCodes: Bool
     /// Of these alone changes are told; empty: of all.
     private let tables: Set<String>
     /// Groups of changes without one for this client since it last heard a position.
@@ -23,8 +24,9 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     /// Whoever follows a quiet table hears where the feed is at least so often, and so can go on from there.
     private static let silentGroupsMaximum = 16
 
-    init(to exchange: Exchange, tables: Set<String>, place: ConcurrencyLimit.Place, heartbeat: Heartbeat) {
+    init(to exchange: Exchange, tables: Set<String>, place: ConcurrencyLimit.Place, heartbeat: Heartbeat, inlineCodes: Bool) {
         self.heartbeat = heartbeat
+        self.inlineCodes = inlineCodes
         self.exchange = exchange
         self.tables = tables
         self.place = place
@@ -36,16 +38,13 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     }
 
     func refuse(_ refusal: SubscriptionRefusal) {
-        // But for rights, the feed itself has nothing else against a request.
-        if case .query(let reason) = refusal, !refusal.isForbidden { return refuse(reason, code: "history_lost") }
         place.leave()
-        exchange.respond(.refusal(refusal))
-    }
-
-    /// - Parameter code: tells a program whether it has lost changes, or has asked for what is not there.
-    func refuse(_ reason: String, code: String) {
-        place.leave()
-        exchange.respond(.json(400, JSONValue.members(("error", .string(reason)), ("code", .string(code))).json() + [UInt8(ascii: "\n")]))
+        guard case .query(let reason, let code) = refusal else { return exchange.respond(.refusal(refusal)) }
+        // Corrosion has no such route, so the body has always carried the code.
+        var body = JSONWriter()
+        body.error(reason, code: code)
+        body.raw("\n")
+        exchange.respond(.json(400, body.take()).withErrorCode(code))
     }
 
     func send(_ part: ChangeFeedPart, resume: @escaping @Sendable () -> Void) -> RowSinkState {
@@ -77,7 +76,7 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
         return exchange.write(lines.take(), resume: resume)
     }
 
-    func end(_ reason: SubscriptionEnd) { exchange.end(reason) }
+    func end(_ reason: SubscriptionEnd) { exchange.end(reason, inlineCodes: inlineCodes) }
 
     /// Tables of the node's own are nobody's data.
     private func isWanted(_ table: String) -> Bool { tables.isEmpty ? !table.hasPrefix("__") : tables.contains(table) }

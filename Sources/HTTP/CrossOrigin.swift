@@ -51,7 +51,7 @@ struct CrossOrigin: Sendable {
         guard !readers.isEmpty || !writers.isEmpty, let origin = head.value(of: "origin"), mayRead(origin) else { return [] }
         return [
             HeaderField("access-control-allow-origin", origin), HeaderField("vary", "origin"),
-            HeaderField("access-control-expose-headers", "corro-query-id, corro-query-hash, patina-heartbeat"),
+            HeaderField("access-control-expose-headers", "corro-query-id, corro-query-hash, patina-heartbeat, \(ErrorHeader.code)"),
         ]
     }
 
@@ -66,7 +66,7 @@ struct CrossOrigin: Sendable {
             status: 204,
             fields: fields + [
                 HeaderField("access-control-allow-methods", "GET, POST"),
-                HeaderField("access-control-allow-headers", "authorization, content-type, idempotency-key, last-event-id"),
+                HeaderField("access-control-allow-headers", "authorization, content-type, idempotency-key, last-event-id, \(ErrorHeader.optIn)"),
                 HeaderField("access-control-max-age", "3600"),
             ])
     }

@@ -29,7 +29,10 @@ extension APIHandler {
             guard share != nil else { return exchange.respond(.text(503, "too many large transactions at once: try again later")) }
             statements = many
         }
-        guard !statements.isEmpty else { return exchange.respond(transactionFailure(400, "at least 1 statement is required")) }
+        let inlineCodes = request.head.wantsInlineCodes
+        guard !statements.isEmpty else {
+            return exchange.respond(transactionFailure(400, "at least 1 statement is required", .badRequest, inline: inlineCodes))
+        }
         guard limit.enter() else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
         let writer = call.bearer == nil ? usualWriter : node(for: call)
@@ -42,11 +45,7 @@ extension APIHandler {
             case .success(let outcome):
                 if let wait { return confirm(outcome, wait, since: started, blobs, exchange) }
                 exchange.respond(.json(200, encode(outcome, blobs, time: started.duration(to: .now))))
-            case .failure(.keyOfAnotherTransaction):
-                exchange.respond(transactionFailure(422, StoreError.keyOfAnotherTransaction.description))
-            case .failure(let error) where error.isForbidden: exchange.respond(.error(403, error.description))
-            case .failure(let error):
-                exchange.respond(transactionFailure(error.isOverload ? 503 : 500, error.message, code: error.code(hasKey: key != nil)))
+            case .failure(let error): exchange.respond(transactionFailure(error, hasKey: key != nil, inline: inlineCodes))
             }
         }
         exchange.onGone(cancel)
@@ -57,7 +56,7 @@ extension APIHandler {
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
         let versions = try query.seenVersions()
-        let backend = node(for: call)
+        let (backend, inlineCodes) = (node(for: call), call.request.head.wantsInlineCodes)
         guard limit.enter() else { return exchange.respond(.overloaded) }
         guard versions.isEmpty else {
             let task = Task {
@@ -65,14 +64,14 @@ extension APIHandler {
                 else {
                     limit.leave()
                     return exchange.respond(
-                        .error(503, "what `after` names has not arrived here: try again later, or at the node that wrote it"))
+                        .error(503, "what `after` names has not arrived here: try again later, or at the node that wrote it", code: .timeout))
                 }
-                let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
+                let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
                 exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
             }
             return exchange.onGone { task.cancel() }
         }
-        let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs)
+        let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
         exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
     }
 
@@ -125,18 +124,30 @@ extension APIHandler {
         return writer.bytes
     }
 
-    private func transactionFailure(_ status: Int, _ message: String, code: String? = nil) -> Response {
+    private func transactionFailure(_ error: StoreError, hasKey: Bool, inline: Bool) -> Response {
+        // A commit whose fsync failed may still be in the WAL, where the next start finds it.
+        if error.isFatal { return transactionFailure(500, error.message, .outcomeUnknown, inline: inline, outcome: "outcome_unknown") }
+        switch error.code {
+        case .forbidden: return .error(403, error.description)
+        case .idempotencyKeyReused: return transactionFailure(422, error.description, error.code, inline: inline)
+        case let code:
+            let outcome = hasKey && code.isStatementError ? "statement_failed" : nil
+            return transactionFailure(error.isOverload ? 503 : 500, error.message, code, inline: inline, outcome: outcome)
+        }
+    }
+
+    /// - Parameter outcome: the top-level `code` field, which says what is known about earlier attempts with the same idempotency key.
+    private func transactionFailure(_ status: Int, _ message: String, _ code: ErrorCode, inline: Bool, outcome: String? = nil) -> Response {
         var writer = JSONWriter()
-        writer.raw("{\"results\":[{\"error\":")
-        writer.string(message)
-        writer.raw("}")
+        writer.raw("{\"results\":[")
+        writer.error(message, code: inline ? code : nil)
         finish(&writer, time: .zero, version: nil)
-        if let code {
+        if let outcome {
             writer.raw(",\"code\":")
-            writer.string(code)
+            writer.string(outcome)
         }
         writer.raw("}")
-        return .json(status, writer.bytes)
+        return .json(status, writer.bytes).withErrorCode(code)
     }
 
     private func finish(_ writer: inout JSONWriter, time: Duration, version: UInt64?) {
@@ -158,31 +169,25 @@ extension StoreError {
         }
     }
 
-    /// What a failure tells beyond that this attempt is taken back (`docs/reference/errors.md`).
-    fileprivate func code(hasKey: Bool) -> String? {
-        // A commit whose sync has failed may be in the log all the same, and be found by the next start.
-        if isFatal { return "outcome_unknown" }
-        return hasKey && isOfStatement ? "statement_failed" : nil
-    }
-
-    /// Only running a statement gives these, so the key was looked for in vain. A lock, a full disk or the end of its time may also meet a
-    /// transaction before its key is found, or afterwards in the commit that it shares.
-    private var isOfStatement: Bool {
-        switch self {
-        // ERROR, TOOBIG, CONSTRAINT, MISMATCH and RANGE.
-        case .sqlite(let code, _, _): [1, 18, 19, 20, 25].contains(code & 0xFF)
-        case .notReadOnly, .statementRefused, .parameter: true
-        // An interruption for the sake of other writers comes so, too.
-        case .tooLarge(let message): !message.contains("perf.sql_tx_timeout")
-        case .schema, .refusedSchema, .corrupt, .interrupted, .busy, .closed: false
-        }
-    }
-
-    /// What the database says carries the prefix that Corrosion's clients know.
+    /// Errors from the database carry the prefix that Corrosion's clients expect. An explained timeout is the agent's own message.
     fileprivate var message: String {
         switch self {
+        case .sqlite where code == .timeout: description
         case .sqlite, .notReadOnly, .statementRefused, .parameter, .interrupted: "rusqlite: \(description)"
         case .schema, .refusedSchema, .corrupt, .tooLarge, .busy, .closed: description
+        }
+    }
+}
+
+extension ErrorCode {
+    /// Only running a statement produces these codes, so the store looked for the idempotency key and did not find it. A lock, a full disk
+    /// or a timeout can also end a transaction before that lookup, or afterwards in a group commit.
+    fileprivate var isStatementError: Bool {
+        switch self {
+        case .syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement, .invalidParameter, .constraintFailed, .datatypeMismatch,
+            .limitExceeded:
+            true
+        default: false
         }
     }
 }

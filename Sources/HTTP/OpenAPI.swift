@@ -1,3 +1,6 @@
+import PatinaProtocol
+import PatinaWeb
+
 /// The description of the API for programs: `GET /v1/openapi.json`, in OpenAPI 3.1. The page at `/`, test tools and generators read it.
 ///
 /// Schemas are the members of a JSON object, without its braces. Texts are ours, and have nothing that JSON would have to escape.
@@ -82,10 +85,15 @@ enum OpenAPI {
           "security": [{}, { "token": [] }],
         """#
 
+    private static let errorHeader = ##""headers": { "\##(ErrorHeader.code)": { "$ref": "#/components/headers/ErrorCode" } }"##
+
     private static let components = #"""
           "components": {
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
             "schemas": {
+              "ErrorCode": { "type": "string", "description": "The kind of error. Later releases may add codes.", "examples": [
+                \#(ErrorCode.all.map { "\"\($0)\"" }.joined(separator: ", "))
+              ] },
               "Statement": { "oneOf": [
                 { "type": "string" },
                 { "type": "array", "minItems": 2, "maxItems": 2,
@@ -97,12 +105,15 @@ enum OpenAPI {
                     "many": { "type": "array", "items": { "type": ["array", "object"] } } } }
               ] }
             },
+            "headers": { "ErrorCode": {
+              "description": "Present when the response reports an error", "schema": { "$ref": "#/components/schemas/ErrorCode" } } },
             "responses": {
-              "Transaction": { "description": "What each statement did, or the error that took everything back",
+              "Transaction": { \#(errorHeader), "description": "What each statement did, or the error that took everything back",
                 "content": { "application/json": {
                 "schema": { "type": "object", "required": ["results", "time", "version", "actor_id"], "properties": {
                   "results": { "type": "array", "items": { "type": "object", "properties": {
                     "rows_affected": { "type": "integer" }, "time": { "type": "number" }, "error": { "type": "string" },
+                    "code": { "$ref": "#/components/schemas/ErrorCode" },
                     "columns": { "type": "array" }, "rows": { "type": "array" }, "rows_lost": { "type": "boolean" } } } },
                   "time": { "type": "number" }, "version": { "type": ["integer", "null"] }, "actor_id": { "type": "string" },
                   "repeated": { "type": "boolean" }, "code": { "type": "string" },
@@ -111,14 +122,15 @@ enum OpenAPI {
               "Counts": { "description": "All rows together, and the names that are no table", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["total_row_count", "invalid_tables"], "properties": {
                   "total_row_count": { "type": "integer" }, "invalid_tables": { "type": "array", "items": { "type": "string" } } } } } } },
-              "Health": { "description": "Numbers about the node", "content": { "application/json": { "schema": { "type": "object" } } } },
-              "Ready": { "description": "True or false", "content": { "application/json": {
+              "Health": { \#(errorHeader),
+                "description": "Numbers about the node", "content": { "application/json": { "schema": { "type": "object" } } } },
+              "Ready": { \#(errorHeader), "description": "True or false", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["ready"], "properties": { "ready": { "type": "boolean" } } } } } },
               "Cluster": { "description": "The cluster as this node sees it", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["time", "self", "health", "attention", "hosts"] } } } },
-              "Refused": { "description": "The request cannot be carried out as it is; the body says why" },
-              "Failed": { "description": "A parameter does not fit, or the storage failed; the body says why" },
-              "Later": { "description": "Too much at once, or not now: another try may work" }
+              "Refused": { \#(errorHeader), "description": "The request cannot be carried out as it is; the body says why" },
+              "Failed": { \#(errorHeader), "description": "A parameter does not fit, or the storage failed; the body says why" },
+              "Later": { \#(errorHeader), "description": "Too much at once, or not now: another try may work" }
             }
           }
         """#

@@ -16,7 +16,7 @@ extension Route {
         post: Operation(
             "Run statements in one transaction",
             parameters: [
-                .timeout, .blobs,
+                .timeout, .blobs, .inlineCodes,
                 .init(
                     "wait", "Answer when so many other nodes have it: N, all, region:N or region:all",
                     #""type": "string", "pattern": "^(region:)?([0-9]{1,4}|all)$""#),
@@ -36,7 +36,7 @@ extension Route {
         post: Operation(
             "Run a query",
             parameters: [
-                .timeout, .blobs,
+                .timeout, .blobs, .inlineCodes,
                 .init(
                     "after", "Wait until this node has a transaction: actor_id:version, several with commas",
                     #""type": "string", "pattern": "^[0-9a-f]{32}:[0-9]{1,9}$""#),
@@ -53,7 +53,7 @@ extension Route {
             ], responses: stream
         ) { try $0.answerBrowser($1) },
         post: Operation(
-            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat], body: .select, responses: stream
+            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select, responses: stream
         ) { try $0.answerNewSubscription($1) })
 
     private static let subscription = Route(
@@ -62,7 +62,7 @@ extension Route {
             "Go on with a subscription; 404: it is gone, subscribe anew",
             parameters: [
                 .init("id", in: .path, "What the header corro-query-id said", #""type": "string", "format": "uuid""#), .from, .skipRows,
-                .heartbeat,
+                .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.answerKnownSubscription($1) })
 
@@ -70,7 +70,7 @@ extension Route {
         "/v1/updates/{table}", .reads, lane: .feeds, needs: .follow,
         post: Operation(
             "Hear which rows of a table change",
-            parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#), .heartbeat],
+            parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#), .heartbeat, .inlineCodes],
             responses: stream
         ) { try $0.answerUpdates($1) })
 
@@ -80,7 +80,7 @@ extension Route {
             "Every change of every row, with its values before and after",
             parameters: [
                 .init("after", "The id behind which to go on", count),
-                .init("tables", "Names with commas; all without it", #""type": "string""#), .heartbeat,
+                .init("tables", "Names with commas; all without it", #""type": "string""#), .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.answerChanges($1) })
 
@@ -144,6 +144,9 @@ extension OpenAPI.Parameter {
     fileprivate static let blobs = Self("blobs", "Blobs of rows come as base64, in an object", #""type": "string", "enum": ["base64"]"#)
     fileprivate static let heartbeat = Self(
         "heartbeat", "Seconds of silence after which an empty line comes", #""type": "integer", "minimum": 1, "maximum": 60"#)
+    fileprivate static let inlineCodes = Self(
+        "\(ErrorHeader.optIn)", in: .header, "Add a code field beside each error field in streams and statement results",
+        #""type": "string", "enum": ["true"]"#)
     fileprivate static let skipRows = Self("skip_rows", "No rows, changes alone", #""type": "boolean""#)
 }
 

@@ -1,5 +1,4 @@
 import PatinaAccess
-import PatinaJSON
 import PatinaStore
 import PatinaWeb
 
@@ -28,19 +27,6 @@ enum RouteNeed: String {
         guard !(self == .follow ? rights.followsEverything : rights.readsEverything) else { return nil }
         let lacking = tables.first { !(self == .follow ? rights.mayFollow($0) : rights.mayRead($0)) }
         return lacking.map { .error(403, "the token \(rights.name) lacks the right \(rawValue) for \($0.prefix(255))") }
-    }
-}
-
-extension Response {
-    /// A refusal of the node speaks of "this token". Whoever finds it in the log of a program wants to know of which.
-    func naming(_ token: String) -> Response {
-        guard head.status == 403, case .object(let members)? = try? JSONValue(json: body) else { return self }
-        let named = members.map { member in
-            guard member.key == "error", let text = member.value.string, !text.hasPrefix("the token \(token) ") else { return member }
-            let words = text.contains("this token") ? text.replacing("this token", with: "the token \(token)") : "\(text) (token \(token))"
-            return JSONValue.Member("error", .string(words))
-        }
-        return Response(head, body: JSONValue.object(named).json() + (body.last == 0x0A ? [0x0A] : []))
     }
 }
 

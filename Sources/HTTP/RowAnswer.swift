@@ -1,4 +1,5 @@
 import PatinaJSON
+import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
@@ -19,6 +20,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     private let exchange: Exchange
     private let batchBytes: Int
     private let limit: ConcurrencyLimit
+    private let inlineCodes: Bool
     private let started = ContinuousClock.now
     @exclusivity(unchecked) private var lines: RowWriter
     @exclusivity(unchecked) private var rows: Int64 = 0
@@ -26,7 +28,8 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     @exclusivity(unchecked) private var isStream = false
 
     /// - Parameter limit: where the query has a place, which it gives back once it is known to be good: a long answer does not keep one.
-    init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm) {
+    init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm, inlineCodes: Bool = false) {
+        self.inlineCodes = inlineCodes
         self.exchange = exchange
         self.batchBytes = batchBytes
         self.limit = limit
@@ -68,9 +71,8 @@ final class RowAnswer: RowSink, @unchecked Sendable {
         if !isStream, let error, error.isOverload { return exchange.respond(refusal(error)) }
         lines.line { line in
             if let error {
-                line.raw("{\"error\":")
-                line.string(error.description)
-                line.raw("}\n")
+                line.error(error.description, code: inlineCodes ? error.code : nil)
+                line.raw("\n")
             } else {
                 line.raw("{\"eoq\":{\"time\":")
                 line.seconds(started.duration(to: .now))
@@ -93,13 +95,15 @@ final class RowAnswer: RowSink, @unchecked Sendable {
 
     /// The statement did not get as far as its first row.
     private func refusal(_ error: StoreError) -> Response {
-        if error.isForbidden { return .error(403, error.description) }
-        return switch error {
-        // What SQLite says about the statement itself, before it ran.
-        case .sqlite, .notReadOnly, .statementRefused: .error(error.isFatal || error.isOutOfSpace ? 500 : 400, error.description)
-        case .busy, .closed: .error(503, error.description)
-        case .parameter, .schema, .refusedSchema, .corrupt, .tooLarge, .interrupted: .error(500, error.description)
-        }
+        let status =
+            switch error {
+            case .sqlite where error.isForbidden: 403
+            // SQLite rejected the statement itself, before it ran.
+            case .sqlite, .notReadOnly, .statementRefused: error.isFatal || error.isOutOfSpace ? 500 : 400
+            case .busy, .closed: 503
+            case .parameter, .schema, .refusedSchema, .corrupt, .tooLarge, .interrupted: 500
+            }
+        return .error(status, error.description, code: error.code)
     }
 }
 

@@ -37,7 +37,7 @@ extension APIHandler {
         // What is no status is as none, as with Corrosion.
         let status = Int(try query.unsigned("failure_status", upTo: 65_535) ?? 503)
         let failure = (200...599).contains(status) ? status : 503
-        guard let status = await backend.status() else { return .error(failure, "the node is shutting down") }
+        guard let status = await backend.status() else { return .error(failure, "the node is shutting down", code: .unavailable) }
 
         var isHealthy = true
         let queue = UInt64(max(0, status.queueLength))
@@ -45,18 +45,20 @@ extension APIHandler {
         if let maximumQueue, queue > maximumQueue { isHealthy = false }
         if let lag, status.lagSeconds > lag, lagQueue.map({ queue > $0 }) ?? true { isHealthy = false }
         let response = JSONValue.object(AgentMeasure.members(AgentMeasure.health, of: status))
-        return .json(isHealthy ? 200 : failure, JSONValue.members(("response", response)).json())
+        let body = JSONValue.members(("response", response)).json()
+        return isHealthy ? .json(200, body) : .json(failure, body).withErrorCode(.unavailable)
     }
 
     /// True once the node has caught up with what its peers knew when it started: for whoever sends it traffic.
     func readyReply() async -> Response {
         let isReady = await backend.hasCaughtUp()
-        return .json(isReady ? 200 : 503, JSONValue.members(("ready", .boolean(isReady))).json())
+        let body = JSONValue.members(("ready", .boolean(isReady))).json()
+        return isReady ? .json(200, body) : .json(503, body).withErrorCode(.unavailable)
     }
 
     /// How the node is, in numbers and in sentences. Always 200: whoever wants a verdict asks for the health.
     func statusReply() async -> Response {
-        guard let status = await backend.status() else { return .error(503, "the node is shutting down") }
+        guard let status = await backend.status() else { return .error(503, "the node is shutting down", code: .unavailable) }
         var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + AgentMeasure.members(AgentMeasure.status, of: status)
         members.append(JSONValue.Member("problems", .array((status.problems + problems()).map { .string($0) })))
         return .json(200, JSONValue.object(members).json())
@@ -71,7 +73,7 @@ extension APIHandler {
             }
         } catch {
             if error.isForbidden { return .error(403, error.description) }
-            return .json(500, tableStats(total: 0, invalid: invalid))
+            return .json(500, tableStats(total: 0, invalid: invalid)).withErrorCode(error.code)
         }
         return .json(200, tableStats(total: total, invalid: invalid))
     }

@@ -1,5 +1,6 @@
 import PatinaFeeds
 import PatinaJSON
+import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
@@ -20,6 +21,7 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     private let batchBytes: Int
     private let comesBack: Bool
     private let heartbeat: Heartbeat
+    private let inlineCodes: Bool
     private var id: SubscriptionID?
     /// Rows that are not sent yet.
     private var waiting = JSONWriter()
@@ -30,9 +32,10 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     ///   - comesBack: a browser asks, which would take a refusal that is only for now for one that is for good.
     init(
         to exchange: Exchange, as form: OnceEncoded.Form, batchBytes: Int, place: ConcurrencyLimit.Place, comesBack: Bool = false,
-        heartbeat: Heartbeat = Heartbeat()
+        heartbeat: Heartbeat = Heartbeat(), inlineCodes: Bool = false
     ) {
         self.heartbeat = heartbeat
+        self.inlineCodes = inlineCodes
         self.exchange = exchange
         self.form = form
         self.batchBytes = batchBytes
@@ -61,10 +64,8 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
 
     func refuse(_ refusal: SubscriptionRefusal) {
         place.leave()
-        switch refusal {
-        case .unavailable(let reason) where comesBack, .storage(let reason) where comesBack: exchange.respond(.comeBack(reason))
-        case .query, .unknown, .nothingToResume, .unavailable, .storage: exchange.respond(.refusal(refusal))
-        }
+        let response = Response.refusal(refusal)
+        exchange.respond(comesBack && response.head.status >= 500 ? .comeBack(refusal.description, code: refusal.code) : response)
     }
 
     func send(_ part: SubscriptionPart, resume: @escaping @Sendable () -> Void) -> RowSinkState {
@@ -104,14 +105,10 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
         switch reason {
         // Broken off, so that clients know that more would have come.
         case .interrupted: exchange.abort()
-        case .failed(let reason):
+        case .failed(let reason, let code):
             // A browser forgets the last change with this, and begins anew when it comes back.
             if form == .serverSentEvents { waiting.raw("id:\n") }
-            line(nil) { line in
-                line.raw("{\"error\":")
-                line.string(reason)
-                line.raw("}")
-            }
+            line(nil) { $0.error(reason, code: inlineCodes ? code : nil) }
             _ = exchange.write(waiting.take()) { _ in }
             exchange.finish()
         }
@@ -163,9 +160,11 @@ final class UpdatesAnswer: TableSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
     private let heartbeat: Heartbeat
+    private let inlineCodes: Bool
 
-    init(to exchange: Exchange, place: ConcurrencyLimit.Place, heartbeat: Heartbeat) {
+    init(to exchange: Exchange, place: ConcurrencyLimit.Place, heartbeat: Heartbeat, inlineCodes: Bool) {
         self.heartbeat = heartbeat
+        self.inlineCodes = inlineCodes
         self.exchange = exchange
         self.place = place
     }
@@ -191,17 +190,20 @@ final class UpdatesAnswer: TableSink, @unchecked Sendable {
         return exchange.write(lines.take(), resume: resume)
     }
 
-    func end(_ reason: SubscriptionEnd) { exchange.end(reason) }
+    func end(_ reason: SubscriptionEnd) { exchange.end(reason, inlineCodes: inlineCodes) }
 }
 
 extension Exchange {
     /// Ends a stream of lines that has begun.
-    func end(_ reason: SubscriptionEnd) {
+    func end(_ reason: SubscriptionEnd, inlineCodes: Bool) {
         switch reason {
         // Broken off, so that clients know that more would have come.
         case .interrupted: abort()
-        case .failed(let reason):
-            _ = write(JSONValue.members(("error", .string(reason))).json() + [UInt8(ascii: "\n")]) { _ in }
+        case .failed(let reason, let code):
+            var line = JSONWriter()
+            line.error(reason, code: inlineCodes ? code : nil)
+            line.raw("\n")
+            _ = write(line.take()) { _ in }
             finish()
         }
     }
@@ -213,11 +215,12 @@ extension Response {
         let status =
             switch refusal {
             case .query, .nothingToResume: 400
+            case .forbidden: 403
             case .unknown: 404
-            case .unavailable: 503
+            case .overloaded, .unavailable: 503
             case .storage: 500
             }
         let body = JSONValue.members(("error", .string(refusal.description))).json() + [UInt8(ascii: "\n")]
-        return Response(status: refusal.isForbidden ? 403 : status, contentType: "application/json", body: body)
+        return json(status, body).withErrorCode(refusal.code)
     }
 }

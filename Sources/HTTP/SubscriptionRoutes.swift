@@ -26,10 +26,10 @@ extension APIHandler {
     ) {
         let exchange = call.exchange
         guard let place = call.limit.place() else {
-            return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once") : .overloaded)
+            return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionAnswer(
-            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat)
+            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
         exchange.onGone(node(for: call).subscribe(request, into: answer))
     }
 
@@ -74,15 +74,16 @@ extension APIHandler {
         }
         let backend = node(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
-        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat)
+        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
         Task {
             do throws(StoreError) {
                 for table in tables.sorted() where try await !hasTable(table) {
-                    return answer.refuse("no such table: \(table)", code: "no_such_table")
+                    return answer.refuse(.query("no such table: \(table)", code: .noSuchTable))
                 }
                 exchange.onGone(try await backend.followChanges(after: last, into: answer))
             } catch {
-                answer.refuse(error.isFatal ? .storage(error.description) : .unavailable(error.description))
+                let reason = error.description
+                answer.refuse(error.isFatal ? .storage(reason) : error == .closed ? .unavailable(reason) : .overloaded(reason))
             }
         }
     }
@@ -90,6 +91,6 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
+        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)))
     }
 }

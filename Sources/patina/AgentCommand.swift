@@ -67,7 +67,7 @@ struct AgentCommand: ParsableCommand {
             switch error {
             // There these are panics, with the exit code of one.
             case .cannotListen, .database, .configuration: throw Failure("could not start agent: \(error)", code: 101)
-            case .schema, .storageFailed, .shutdownTimedOut: throw Failure("\(error)")
+            case .schema, .unreadableSchema, .storageFailed, .identityTaken, .shutdownTimedOut: throw Failure("\(error)")
             }
         } catch {
             throw Failure("\(error)")

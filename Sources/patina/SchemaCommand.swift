@@ -44,9 +44,9 @@ struct SchemaCheckCommand: ParsableCommand {
             guard !paths.isEmpty else { throw Failure("no schema files: name some, or set db.schema_paths in the configuration") }
             check = try SchemaCheck(try SchemaFiles.load(paths))
         } catch let error as AgentError {
-            guard case .schema(let reason) = error else { throw Failure("\(error)") }
-            format.print(report: report(unread: reason).text + "\n") {}
-            throw Failure(reason)
+            guard case .unreadableSchema(let path, let line, let reason) = error else { throw Failure("\(error)") }
+            format.print(report: report(unread: path, line: line, reason: reason).text + "\n") {}
+            throw Failure("\(path)\(line.map { ":\($0)" } ?? ""): \(reason)")
         }
         if rewrite { return try printRewritten(check) }
         format.print(report: report(check).text + "\n") { printOutcome(check) }
@@ -77,15 +77,10 @@ struct SchemaCheckCommand: ParsableCommand {
         throw ExitCode(1)
     }
 
-    /// A file that cannot be read is a fault like any other. `reason` is `FILE: …` or `FILE:LINE: …`; line 0 is the whole file.
-    private func report(unread reason: String) -> JSONValue {
-        let end = reason.firstRange(of: ": ") ?? reason.startIndex..<reason.startIndex
-        let place = reason[..<end.lowerBound]
-        let colon = place.lastIndex(of: ":") ?? place.endIndex
-        let line = Int64(place[colon...].dropFirst())
+    /// Reports an unreadable file as a violation. Line 0 stands for the whole file.
+    private func report(unread path: String, line: Int?, reason: String) -> JSONValue {
         let violation = JSONValue.members(
-            ("file", .string(String(line == nil ? place : place[..<colon]))), ("line", .integer(line ?? 0)),
-            ("message", .string(String(reason[end.upperBound...]))), ("table", .null))
+            ("file", .string(path)), ("line", .integer(Int64(line ?? 0))), ("message", .string(reason)), ("table", .null))
         return .members(
             ("accepted", .boolean(false)), ("rewrites", .array([])), ("tables", .array([])), ("violations", .array([violation])))
     }

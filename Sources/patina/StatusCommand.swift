@@ -32,6 +32,7 @@ struct StatusCommand: ParsableCommand {
         let answer = try await ask()
         guard let overview = answer.documents.first else {
             let reason = answer.refusal ?? "the agent gave no answer"
+            // Only Corrosion and older releases lack this command, and their texts no longer change.
             let isOlder = reason.contains("no known command") || reason.contains("unknown variant")
             throw Failure(isOlder ? "the agent is of an earlier build: restart it, or ask `patina cluster members`" : reason)
         }

@@ -45,11 +45,11 @@ struct FollowingRightsTests {
         try node.write("INSERT INTO mine VALUES (1, 1)")
         node.turn()
         for client in clients { #expect(client.id == own && client.events.count == 1) }
-        for table in ["secret", "shown", "absent"] { #expect(follow("SELECT * FROM \(table)").refusal?.isForbidden == true) }
-        #expect(follow("SELECT wrong FROM mine").refusal == .query("no such column: wrong"))
+        for table in ["secret", "shown", "absent"] { #expect(follow("SELECT * FROM \(table)").refusal?.code == .forbidden) }
+        #expect(follow("SELECT wrong FROM mine").refusal == .query("no such column: wrong", code: .noSuchColumn))
         #expect(follow(SubscriptionRequest(.id(other))).refusal == .unknown(other))
         #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM mine"))).id == own)
-        #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM secret"))).refusal?.isForbidden == true)
+        #expect(follow(SubscriptionRequest(.id(other), otherwise: Statement("SELECT * FROM secret"))).refusal?.code == .forbidden)
     }
 
     @Test("following with rights: a stream ends when its view comes to mean a forbidden table")
@@ -61,7 +61,7 @@ struct FollowingRightsTests {
         for sql in ["DROP VIEW seen", "CREATE VIEW seen AS SELECT v FROM secret"] { try node.store.connection.execute(sql) }
         try node.write("INSERT INTO secret VALUES (1, 'secret')", "INSERT INTO mine VALUES (1, 1)")
         node.turn()
-        #expect(client.events == [] && client.end == .failed("no such table: seen"))
+        #expect(client.events == [] && client.end == .failed("no such table: seen", code: .noSuchTable))
         #expect(free.events.count == 1)
     }
 
@@ -123,7 +123,7 @@ struct FollowingRightsTests {
         for table in ["mine", "secret", "absent", "__patina_members"] {
             let sink = Keys()
             _ = node.subscriptions.follow(table, sink, by: token)
-            #expect(sink.refusal?.isForbidden == (table == "mine" ? nil : true))
+            #expect(sink.refusal?.code == (table == "mine" ? nil : .forbidden))
         }
     }
 

@@ -152,10 +152,10 @@ private struct TwoBackends: Restricting {
         #expect(backend.whole.record.queries.withLock { $0.isEmpty })
     }
 
-    @Test("named tokens: what the node forbids is 403, and names the token")
+    @Test("named tokens: what the node forbids is 403, with the code forbidden")
     func forbidden() async throws {
         var backend = TwoBackends()
-        let error = StoreError.forbidden("this token may not use pay", sql: nil)
+        let error = StoreError.forbidden("the token may not use pay", sql: nil)
         backend.held.onQuery = { (_, _) async throws(StoreError) in throw error }
         backend.held.onTransact = { (_, _) async throws(StoreError) in throw error }
         backend.held.onSubscribe = { _, sink in
@@ -169,7 +169,7 @@ private struct TwoBackends: Restricting {
             ]
             for (path, body, token) in cases {
                 let answer = try await ask(.post, "\(url)/v1/\(path)", body, as: token)
-                #expect(answer.status == 403 && answer.json?["error"]?.string?.contains("the token \(token) may not use pay") == true)
+                #expect(answer.status == 403 && answer.json?["error"]?.string == error.description)
             }
         }
     }

@@ -76,7 +76,7 @@ struct RoutesTests {
         "transactions: a failure says whether the key was looked for, and when the disk leaves the outcome open",
         arguments: [
             (StoreError.sqlite(code: 1555, message: "UNIQUE", sql: "A"), "statement_failed"),
-            (.tooLarge(message: "the value"), "statement_failed"), (.tooLarge(message: "others waited (perf.sql_tx_timeout)"), ""),
+            (.tooLarge(message: "the value"), "statement_failed"), (.timedOut("others waited"), ""),
             (.sqlite(code: 5, message: "locked", sql: nil), ""), (.sqlite(code: 13, message: "full", sql: nil), ""), (.interrupted, ""),
             (.sqlite(code: 1034, message: "fsync", sql: nil), "outcome_unknown"), (.corrupt(message: "gone"), "outcome_unknown"),
         ])

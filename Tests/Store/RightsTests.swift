@@ -79,7 +79,7 @@ final class RightsTests {
         #expect(run("INSERT INTO mine (v) SELECT v FROM shown", "SELECT changes(), last_insert_rowid() = max(id) FROM mine") == "1|1")
         #expect(ask("DELETE FROM mine") == "error: statement is not readonly")
         #expect(run("COMMIT").hasPrefix("error: BEGIN, COMMIT and ROLLBACK are not allowed"))
-        #expect(run("DELETE FROM shown") == "forbidden: this token may not write the table shown")
+        #expect(run("DELETE FROM shown") == "forbidden: the token \(token.rights.name) may not write the table shown")
         #expect(ask("SELECT * FROM seen") == "error: no such table: seen")
     }
 
@@ -121,9 +121,9 @@ final class RightsTests {
             "UPDATE inbox SET v = 1", "INSERT INTO inbox VALUES (9, 'a') RETURNING *", "REPLACE INTO mine SELECT * FROM inbox",
             "INSERT INTO inbox VALUES (1, 'a') ON CONFLICT DO UPDATE SET v = json(v)", "INSERT INTO inbox (v) SELECT v FROM inbox",
         ] {
-            #expect(run(sql).hasPrefix("forbidden: this token may not read the table inbox"), "\(sql)")
+            #expect(run(sql).hasPrefix("forbidden: the token \(token.rights.name) may not read the table inbox"), "\(sql)")
         }
-        #expect(ask("SELECT 1 FROM mine JOIN inbox USING (id)") == "forbidden: this token may not read the table inbox")
+        #expect(ask("SELECT 1 FROM mine JOIN inbox USING (id)") == "forbidden: the token \(token.rights.name) may not read the table inbox")
         #expect(try store.text("SELECT count(*) FROM inbox") == ["4"])
     }
 
@@ -171,7 +171,7 @@ final class RightsTests {
         #expect(try admitted.next() == [.text("shown 1")])
         admitted.finish()
         #expect(ask("SELECT * FROM seen") == "error: no such table: seen")
-        #expect(run("DELETE FROM mine WHERE id = 5") == "forbidden: the statement fires a trigger that does what this token may not")
+        #expect(run("DELETE FROM mine WHERE id = 5") == "forbidden: the statement fires a trigger that does what the token \(token.rights.name) may not")
         let wider = Self.bearer(read: ["mine", "secret", "seen"], write: ["mine"])
         #expect(ask("SELECT * FROM seen", by: wider) == "secret 1")
         #expect(run("DELETE FROM mine", by: wider) == "error: no")

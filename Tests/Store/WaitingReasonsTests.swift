@@ -27,9 +27,9 @@ struct WaitingReasonsTests {
     @Test("waiting: however much is lacked, none is left out for good")
     func many() {
         var reasons = WaitingReasons()
-        for number in 0..<17 { reasons.note("table \(number)") }
-        #expect(reasons.text?.hasSuffix(", table 16") == true && reasons.text?.hasPrefix("table 0,") == true)
-        for number in 0...WaitingReasons.limit { reasons.note("table \(number)") }
-        #expect(reasons.text?.hasSuffix(", table \(WaitingReasons.limit)") == true && reasons.text?.hasPrefix("table 1,") == true)
+        for number in 0..<17 { reasons.note(.missingTable("\(number)")) }
+        #expect(reasons.missingTables == (0..<17).map { "\($0)" })
+        for number in 0...WaitingReasons.limit { reasons.note(.missingTable("\(number)")) }
+        #expect(reasons.missingTables == (1...WaitingReasons.limit).map { "\($0)" })
     }
 }

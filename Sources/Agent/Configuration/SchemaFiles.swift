@@ -12,7 +12,7 @@ public enum SchemaFiles {
     /// leave such things beside schema files.
     ///
     /// - Parameter note: is told what was passed over although its name is that of a schema file, or nearly.
-    /// - Throws: `AgentError.schema` that names the path and the cause.
+    /// - Throws: `AgentError.unreadableSchema`, which names the path and the cause.
     public static func load(_ paths: [String], note: (String) -> Void = { _ in }) throws(AgentError) -> [SchemaFile] {
         var files: [SchemaFile] = []
         for path in paths {
@@ -22,7 +22,7 @@ public enum SchemaFiles {
             }
             let names: [String]
             do throws(SystemError) { names = try Files.list(path) } catch {
-                throw .schema(reason: "\(path): the directory cannot be read: \(error.reason)")
+                throw .unreadableSchema(path: path, reason: "the directory cannot be read: \(error.reason)")
             }
             let directory = path.hasSuffix("/") ? path : path + "/"
             for name in names where !name.hasPrefix(".") {
@@ -55,7 +55,7 @@ public enum SchemaFiles {
         var status = stat()
         if stat(path, &status) == 0 { return status.st_mode & S_IFMT }
         let error = SystemError("stat \(path)")
-        throw .schema(reason: "\(path): " + (error.code == ENOENT ? "there is no such file or directory" : error.reason))
+        throw .unreadableSchema(path: path, reason: error.code == ENOENT ? "there is no such file or directory" : error.reason)
     }
 
     private static func read(_ path: String) throws(AgentError) -> SchemaFile {
@@ -63,10 +63,10 @@ public enum SchemaFiles {
         do throws(SystemError) { bytes = try Files.read(path, limit: fileBytes) } catch {
             let tooLarge = "is larger than \(fileBytes >> 20) MiB, the limit for a schema file; split it into several files"
             let reason = error.code == EFBIG ? tooLarge : "cannot be read: \(error.reason)"
-            throw .schema(reason: "\(path): the file \(reason)")
+            throw .unreadableSchema(path: path, reason: "the file \(reason)")
         }
         do throws(SavedText.Mistake) { return SchemaFile(path: path, text: try SavedText.decode(bytes)) } catch {
-            throw .schema(reason: "\(path):\(error.line): \(error.reason)")
+            throw .unreadableSchema(path: path, line: error.line, reason: error.reason)
         }
     }
 }

@@ -63,7 +63,7 @@ enum ServiceUpkeep {
         while !Task.isCancelled {
             try? await Task.sleep(for: pause)
             guard let status = await node.status() else { return }
-            guard status.waitingVersions > 0, status.problems.contains(where: { $0.contains("unknown table consul_") }) else { continue }
+            guard status.waitingVersions > 0, status.missingTables.contains(where: { $0.hasPrefix("consul_") }) else { continue }
             _ = await provideTables(node, log, isFirst: isFirst)
             isFirst = false
         }

@@ -7,7 +7,7 @@ extension AgentClient {
     package func wait<Answer>(for call: AgentCall<Answer>) throws(AgentClientError) -> Answer {
         let request = try call.request.get()
         let (response, place) = try send(request)
-        return try call.read(response.head.status, try response.whole(place), place)
+        return try call.read(response.head, try response.whole(place), place)
     }
 
     /// As `query`.
@@ -24,7 +24,7 @@ extension AgentClient {
 
     private func open(_ request: AgentRequest) throws(AgentClientError) -> (BlockingResponse, String) {
         let (response, place) = try send(request)
-        guard response.head.status == 200 else { throw .refusal(response.head.status, try response.whole(place), place) }
+        guard response.head.status == 200 else { throw .refusal(response.head, try response.whole(place), place) }
         return (response, place)
     }
 

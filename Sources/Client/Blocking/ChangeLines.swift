@@ -18,7 +18,7 @@ package final class ChangeLines {
         switch try AnswerLine(line, place) {
         case .position(let id), .missing(let id, _): last = id
         case .rowChange(let change): last = change.id
-        case .failure(let reason): throw .lost(request: place, reason: reason)
+        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
         default: throw .malformed(request: place, reason: "its lines are not those of the feed of changes")
         }
         return Array(line.drop { $0 == 0x20 })

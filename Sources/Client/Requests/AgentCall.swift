@@ -1,5 +1,6 @@
 import PatinaJSON
 import PatinaProtocol
+import PatinaWeb
 
 /// A request to the HTTP API.
 package struct AgentRequest: Hashable, Sendable {
@@ -69,8 +70,8 @@ package struct AgentCall<Answer: Sendable>: Sendable {
     let answer: @Sendable (JSONValue) -> Answer?
 
     /// - Parameter place: names the request in errors.
-    func read(_ status: Int, _ body: [UInt8], _ place: String) throws(AgentClientError) -> Answer {
-        guard status == 200 else { throw .refusal(status, body, place) }
+    func read(_ head: ClientResponseHead, _ body: [UInt8], _ place: String) throws(AgentClientError) -> Answer {
+        guard head.status == 200 else { throw .refusal(head, body, place) }
         let json: JSONValue
         do throws(JSONError) { json = try JSONValue(json: body) } catch { throw .malformed(request: place, reason: error.description) }
         guard let answer = answer(json) else { throw .malformed(request: place, reason: "its JSON lacks what was asked for") }

@@ -16,7 +16,7 @@ enum AnswerLine: Hashable, Sendable {
     case position(UInt64)
     indirect case rowChange(ReplicatedChange)
     case missing(id: UInt64, tables: [String])
-    case failure(String)
+    case failure(String, code: ErrorCode? = nil)
 
     /// - Parameter place: names the request in errors.
     init(_ bytes: [UInt8], _ place: String) throws(AgentClientError) {
@@ -24,7 +24,11 @@ enum AnswerLine: Hashable, Sendable {
             var reader = JSONReader(bytes)
             var result: AnswerLine?
             try reader.readObject { (reader, key) throws(JSONError) in
-                if let line = try Self.member(key, &reader) { result = line }
+                if key == "code", case .failure(let reason, _)? = result {
+                    result = .failure(reason, code: ErrorCode(rawValue: try reader.readString()))
+                } else if let line = try Self.member(key, &reader) {
+                    result = line
+                }
             }
             try reader.finish()
             guard let result else { throw reader.shape("a line of no known kind") }
@@ -121,7 +125,7 @@ struct RowReader: Sendable {
         case (.columns(let names), nil): columns = names
         case (.row(_, let values), let columns?) where values.count == columns.count: return values
         case (.end, .some): isComplete = true
-        case (.failure(let reason), _): throw .refused(request: place, status: 200, reason: reason)
+        case (.failure(let reason, let code), _): throw .refused(request: place, status: 200, reason: reason).with(code)
         default: throw .malformed(request: place, reason: "its lines are not those of a query")
         }
         return nil

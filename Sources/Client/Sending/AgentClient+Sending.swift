@@ -19,7 +19,7 @@ extension AgentClient {
         while true {
             do throws(AgentClientError) {
                 let (response, place) = try await send(request, to: attempts.agent, through: agents.reads, patience: timeout)
-                let answer = try call.read(response.head.status, try await response.whole(place), place)
+                let answer = try call.read(response.head, try await response.whole(place), place)
                 agents.prefer(attempts.agent)
                 return answer
             } catch {
@@ -37,13 +37,14 @@ extension AgentClient {
         let (response, place) = try await send(request, to: agent, through: agents.reads, patience: patience)
         guard response.head.status != 200 else { return (response, place) }
         let body = try await response.whole(place)
-        let refusal = AgentClientError.refusal(response.head.status, body, place)
+        let refusal = AgentClientError.refusal(response.head, body, place)
         guard response.head.status == lostStatus, let answer = try? JSONValue(json: body), let reason = answer["error"]?.string else {
             throw refusal
         }
-        // Former builds have no codes.
-        let isLost = answer["code"].map { $0 == .string("history_lost") } ?? !reason.hasPrefix("no such table")
-        throw isLost ? .lost(request: place, reason: reason) : refusal
+        // Older agents send the code only in the body, or not at all.
+        let code = response.head.errorCode ?? answer["code"]?.string.map(ErrorCode.init(rawValue:))
+        let isLost = code.map { $0 == .historyLost || $0 == .notFound } ?? !reason.hasPrefix("no such table")
+        throw isLost ? .lost(request: place, reason: reason).with(code) : refusal
     }
 
     /// - Parameter patience: for a turn, for the head of the answer, and for each further part of it.
@@ -98,6 +99,7 @@ extension AgentClient {
         } catch {
             failure = error
         }
+        agents.noteFailure(at: agent, isTLSMismatch: failure?.isTLSMismatch == true)
         throw AgentClientError(failure ?? .unreachable(reason: "it has no address"), place)
     }
 
@@ -111,6 +113,7 @@ extension AgentClient {
         let url = agents.urls[agent]
         var result = ClientRequest(request.method, url.prefix + request.target, body: request.body)
         result.host = url.host
+        result.fields.append(HeaderField("\(ErrorHeader.optIn)", "true"))
         if let token { result.fields.append(HeaderField("authorization", "Bearer \(token)")) }
         if let key = request.idempotencyKey { result.fields.append(HeaderField("idempotency-key", key)) }
         if request.body != nil { result.fields.append(HeaderField("content-type", "application/json")) }

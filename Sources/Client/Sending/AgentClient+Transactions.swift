@@ -60,15 +60,15 @@ extension AgentClient {
     ) async throws(AgentClientError) -> TransactionReply {
         do throws(AgentClientError) {
             let (response, place) = try await send(request, to: agent, through: agents.writes, patience: patience)
-            let (status, body) = (response.head.status, try await response.whole(place))
-            if status != 200 {
-                switch Self.meaning(status, body) {
-                case .open(let reason): throw .broken(request: place, reason: reason)
+            let (head, body) = (response.head, try await response.whole(place))
+            if head.status != 200 {
+                switch Self.meaning(head, body) {
+                case .open(let reason): throw .broken(request: place, reason: reason).with(head.errorCode)
                 case .verdict: isVerdict = true
                 case .notRun: break
                 }
             }
-            return try call.read(status, body, place)
+            return try call.read(head, body, place)
         } catch {
             guard case .malformed(let request, let reason) = error else { throw error }
             throw .broken(request: request, reason: "this is no answer of an agent: \(reason)")
@@ -83,7 +83,20 @@ extension AgentClient {
     }
 
     /// Of an answer with another status than 200. Proxies answer with any from 500 on for requests that they have passed on.
-    private static func meaning(_ status: Int, _ body: [UInt8]) -> Meaning {
+    private static func meaning(_ head: ClientResponseHead, _ body: [UInt8]) -> Meaning {
+        guard let code = head.errorCode else { return meaningWithoutCode(head.status, body) }
+        let answer = try? JSONValue(json: body)
+        switch code {
+        case .outcomeUnknown:
+            return .open(reason: "the agent's storage has failed: \(answer?["results"]?.array?.first?["error"]?.string ?? code.rawValue)")
+        case .internalError: return .open(reason: "the agent dropped the request")
+        case .idempotencyKeyReused: return .verdict
+        default: return answer?["code"] == .string("statement_failed") ? .verdict : .notRun
+        }
+    }
+
+    /// The same for a response from a proxy, from Corrosion or from an older agent.
+    private static func meaningWithoutCode(_ status: Int, _ body: [UInt8]) -> Meaning {
         let answer = try? JSONValue(json: body)
         if [422, 500, 503].contains(status), let reason = answer?["results"]?.array?.first?["error"]?.string {
             // The words are for former builds, which have no codes.

@@ -13,7 +13,7 @@ final class Agents: Sendable {
     /// Apart, so that transactions that wait for other nodes keep no query waiting.
     let reads = Turnstile(requestsAtOnce)
     let writes = Turnstile(requestsAtOnce)
-    private let known = Monitor((preferred: 0, untyped: Set<Int>()))
+    private let known = Monitor((preferred: 0, untyped: Set<Int>(), tlsMismatches: Set<Int>()))
     /// Each key with its place in the order in which they came.
     private let doubts = Monitor((count: 0, keys: [String: Int]()))
 
@@ -28,6 +28,13 @@ final class Agents: Sendable {
     func takesTyped(_ agent: Int) -> Bool { known.withLock { !$0.untyped.contains(agent) } }
 
     func noteUntyped(_ agent: Int) { known.withLock { _ = $0.untyped.insert(agent) } }
+
+    /// Whether the last failed connection to the agent failed because the two sides rejected each other's TLS settings.
+    func hasTLSMismatch(_ agent: Int) -> Bool { known.withLock { $0.tlsMismatches.contains(agent) } }
+
+    func noteFailure(at agent: Int, isTLSMismatch: Bool) {
+        known.withLock { if isTLSMismatch { $0.tlsMismatches.insert(agent) } else { $0.tlsMismatches.remove(agent) } }
+    }
 
     /// Whether a transaction under this key of the program's may have run, and no answer has said since what became of it.
     func isInDoubt(_ key: String) -> Bool { doubts.withLock { $0.keys[key] != nil } }

@@ -27,7 +27,8 @@ struct Attempts: Sendable {
         guard error.isTemporary else { return false }
         let count = client.agents.urls.count
         askedInRound += 1
-        isWorthAnotherRound = isWorthAnotherRound || !error.isDisagreementOnTLS
+        let isPermanent = if case .unreachable = error { client.agents.hasTLSMismatch(agent) } else { false }
+        isWorthAnotherRound = isWorthAnotherRound || !isPermanent
         if !isPinned { agent = (agent + 1) % count }
         guard isPinned || askedInRound >= count else {
             client.log?("\(error); the next agent is asked")

@@ -110,7 +110,7 @@ struct ChangeCursor: StreamCursor {
         case .missing(let id, let tables):
             last = id
             return .missing(id: id, tables: tables)
-        case .failure(let reason): throw .lost(request: place, reason: reason)
+        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
         default: throw .malformed(request: place, reason: "its lines are not those of the feed of changes")
         }
     }

@@ -27,7 +27,7 @@ struct UpdateCursor: StreamCursor {
         switch line {
         case .notice(.delete, let key): return .delete(key: key)
         case .notice(_, let key): return .update(key: key)
-        case .failure(let reason): throw .lost(request: place, reason: reason)
+        case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
         default: throw .malformed(request: place, reason: "its lines are not those of a table's updates")
         }
     }

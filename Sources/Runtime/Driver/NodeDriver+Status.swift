@@ -17,6 +17,7 @@ extension NodeDriver.Running {
             actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
             queueLength: core.pendingChunks, waitingVersions: writer.waitingVersions, heldValues: writer.heldValues, progress: progress)
         status.waitingTransactions = writer.waitingTransactions
+        status.missingTables = writer.missingTables
         status.digest = core.digest
         status.audit = core.audit
         status.transport = transport.counters

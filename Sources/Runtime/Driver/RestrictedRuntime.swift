@@ -42,13 +42,13 @@ private struct RestrictedRuntime: AgentBackend {
 
     func followChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         // The first who asks makes the node keep a history.
-        guard !bearer.rights.followsNothing else { throw .forbidden("this token may not follow any table", sql: nil) }
+        guard !bearer.rights.followsNothing else { throw .forbidden("the token \(bearer.rights.name) may not follow any table", sql: nil) }
         try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
         return node.subscriptions.followChanges(after: last, by: bearer, into: sink)
     }
 
     func reloadSchema(_ files: [SchemaFile], allowDestructive: Bool) async throws(StoreError) -> SchemaReport {
-        guard bearer.rights.administers else { throw .forbidden("this token may not change the schema", sql: nil) }
+        guard bearer.rights.administers else { throw .forbidden("the token \(bearer.rights.name) may not change the schema", sql: nil) }
         return try await node.reloadSchema(files, allowDestructive: allowDestructive)
     }
 

@@ -26,7 +26,11 @@ struct WaitingWatch {
         let now = (store.waitingVersions - paused, store.waitingReason, store.heldValues)
         guard now != told else { return }
         told = now
-        writer.state.withLock { ($0.waitingVersions, $0.waitingReason, $0.heldValues) = now }
+        let missingTables = store.missingTables
+        writer.state.withLock { state in
+            (state.waitingVersions, state.waitingReason, state.heldValues) = now
+            state.missingTables = missingTables
+        }
     }
 
     private mutating func tell(_ tables: [TableSpread], _ writer: WriterThread) {

@@ -27,6 +27,7 @@ extension WriterThread {
 
     var waitingVersions: Int { state.withLock { $0.waitingVersions } }
     var waitingReason: String? { state.withLock { $0.waitingReason } }
+    var missingTables: [String] { state.withLock { $0.missingTables } }
     var heldValues: Int { state.withLock { $0.heldValues } }
     var pauseProblems: [String] { state.withLock { $0.pauseProblems } }
 }

@@ -25,6 +25,7 @@ final class WriterThread: Sendable {
         /// Versions that wait for the schema, and what one of them needs.
         var waitingVersions = 0
         var waitingReason: String?
+        var missingTables: [String] = []
         /// Values and rows that no table takes as they are.
         var heldValues = 0
         var pauseProblems: [String] = []
@@ -239,8 +240,8 @@ final class WriterThread: Sendable {
         logger?.warning(
             "a transaction was ended, because it kept others from writing",
             metadata: ["after": "\(turn)", "transactions that wait": "\(waiting)"])
-        return .tooLarge(
-            message: "the transaction took more than \(turn) while others waited to write (perf.sql_tx_timeout): make several of it")
+        return .timedOut(
+            "the transaction took more than \(turn) while others waited to write (perf.sql_tx_timeout): make several of it")
     }
 
     /// While it runs, a transaction can be interrupted; during the commit that it shares nobody can be.

@@ -71,8 +71,8 @@ final class TableBell: TableSink {
 
     func refuse(_ refusal: SubscriptionRefusal) {
         switch refusal {
-        case .query(let reason): inbox.put(.missing(reason), of: table)
-        case .unknown, .nothingToResume, .unavailable, .storage: inbox.put(.over, of: table)
+        case .query(let reason, _): inbox.put(.missing(reason), of: table)
+        case .forbidden, .unknown, .nothingToResume, .overloaded, .unavailable, .storage: inbox.put(.over, of: table)
         }
     }
 

@@ -82,5 +82,5 @@ public enum ServiceTables {
     }
 
     /// Whether a statement failed because one of them is not there.
-    static func isMissing(_ error: StoreError) -> Bool { "\(error)".contains("no such table: consul_") }
+    static func isMissing(_ error: StoreError) -> Bool { error.code == .noSuchTable }
 }

@@ -133,7 +133,8 @@ private struct RowRepair {
         } catch {
             switch error {
             case .store(let error): throw error
-            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _): return reason
+            case .unknown(let reason): return reason.description
+            case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _): return reason
             }
         }
         guard merger.heldRows == 0 else { return "the table does not take the row" }

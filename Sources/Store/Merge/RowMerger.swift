@@ -6,12 +6,28 @@ enum MergeFailure: Error {
     /// The chunk is at fault, or our schema: it may be offered again. Nothing was written.
     case refused(String)
     /// Our schema does not have a table or column of the chunk. Nothing was written.
-    case unknown(String)
+    case unknown(DeferralReason)
     /// A row must not be merged now, after others had been.
     case constraint(String, RefusedChunk.Cause = .other)
     /// The chunk is sound and cannot be kept now, for a cause that sync has to know. Nothing was written.
     case deferred(String, RefusedChunk.Cause)
     case store(StoreError)
+}
+
+/// Why a version cannot be merged until the local schema changes or a table is resumed.
+enum DeferralReason: Hashable, CustomStringConvertible {
+    case missingTable(String)
+    case pausedTable(String)
+    /// Any other difference between the local schema and the writer's, in words.
+    case schemaMismatch(String)
+
+    var description: String {
+        switch self {
+        case .missingTable(let name): "unknown table \(name)"
+        case .pausedTable(let name): "paused table \(name)"
+        case .schemaMismatch(let text): text
+        }
+    }
 }
 
 /// Merges the rows of one version of another actor: a look at its clock, a decision in memory, one write.

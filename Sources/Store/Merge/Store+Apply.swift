@@ -107,7 +107,10 @@ struct ApplyBatch {
         } catch {
             switch error {
             case .store(let error): throw error
-            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _):
+            case .unknown(let reason):
+                outcome = .constraintFailed
+                throw .statementRefused(message: reason.description, sql: "")
+            case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _):
                 // Rows were written: from the start again, with savepoints and one by one.
                 outcome = .constraintFailed
                 throw .statementRefused(message: reason, sql: "")
@@ -152,7 +155,8 @@ struct ApplyBatch {
             try merge(chunk)
         } catch {
             switch error {
-            case .refused(let reason), .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
+            case .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason.description))
+            case .refused(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
             case .deferred(let reason, let cause): refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
             case .constraint(let reason, let cause):
                 guard usesSavepoints else {
@@ -250,7 +254,7 @@ struct ApplyBatch {
         guard received.contains(0...id.lastSequence) else {
             let isSeparate = claimed == nil && PieceRows(changeset, of: id, store.catalog) != nil
             store.separatePieces.note(id, site: site, store.catalog, isSeparate: isSeparate)
-            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : "cells that the peer has dropped")
+            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : .schemaMismatch("cells that the peer has dropped"))
             return
         }
         try finish(&assembled, chunk, site, hadPartial: partial != nil)
@@ -330,7 +334,7 @@ struct ApplyBatch {
     }
 
     /// Keeps a chunk until the rest of its version, or the schema for it, is there.
-    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: String?) throws(MergeFailure) {
+    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure) {
         try store.countWaiting(chunk, site: site, reason: reason)
         if reason == nil { try store.checkRoom(for: chunk, site: site) }
         store.buffered.bytes += chunk.body.count

@@ -10,6 +10,8 @@ extension Store {
     public var waitingBytes: Int { waiting.bytes }
     /// What they need: `unknown table t, unknown column u.c`; nil when nobody has looked yet.
     public var waitingReason: String? { waitingReasons.text }
+    /// The tables that deferred versions need and the local schema lacks.
+    package var missingTables: [String] { waitingReasons.missingTables }
 
     /// The sequence numbers that a chunk accounts for; nil: all of its range. A chunk that may lack cells which we want accounts for those
     /// that it has, so that the others are still asked for. Refuses a chunk that accounts for nothing.
@@ -30,7 +32,7 @@ extension Store {
     }
 
     /// Counts a chunk that is about to be buffered, if its version waits, or begins to. Refuses it over the bounds.
-    func countWaiting(_ chunk: Chunk, site: Int, reason: String?) throws(MergeFailure) {
+    func countWaiting(_ chunk: Chunk, site: Int, reason: DeferralReason?) throws(MergeFailure) {
         do throws(StoreError) {
             let known = waiting.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
             guard reason != nil || known != nil else { return }
@@ -41,7 +43,7 @@ extension Store {
             // Without a reason the version has waited and can be merged now: its rest has the bounds of any version in part.
             guard fits || reason == nil else {
                 upkeepState.hasRefused = true
-                throw .statementRefused(message: "\(reason ?? ""); \(waiting.versions) versions wait already", sql: "")
+                throw .statementRefused(message: "\(reason?.description ?? ""); \(waiting.versions) versions wait already", sql: "")
             }
             try SchemaBookkeeping.setWaiting(
                 connection, site: site, version: chunk.id.version, bytes: (known ?? 0) + chunk.body.count)
@@ -101,7 +103,7 @@ extension ApplyBatch {
         do throws(MergeFailure) {
             var assembled = AssembledVersion()
             var received = IntervalSet()
-            var unknown: String?
+            var unknown: DeferralReason?
             for piece in pieces {
                 let changeset = try Self.decode(piece.chunk)
                 var claimed = piece.claimed
@@ -133,13 +135,16 @@ struct WaitingReasons: Hashable {
     /// More than clusters have tables. Of more the last ones are told, so that none is left out for good.
     static let limit = 256
 
-    private var reasons: [String] = []
+    private var reasons: [DeferralReason] = []
     private(set) var text: String?
 
-    mutating func note(_ reason: String) {
-        guard !reasons.contains(reason), !reason.hasPrefix(PauseState.reason) else { return }
+    var missingTables: [String] { reasons.compactMap { if case .missingTable(let name) = $0 { name } else { nil } } }
+
+    mutating func note(_ reason: DeferralReason) {
+        if case .pausedTable = reason { return }
+        guard !reasons.contains(reason) else { return }
         if reasons.count == Self.limit { reasons.removeFirst() }
         reasons.append(reason)
-        text = reasons.joined(separator: ", ")
+        text = reasons.map(\.description).joined(separator: ", ")
     }
 }

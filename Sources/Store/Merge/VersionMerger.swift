@@ -24,12 +24,12 @@ struct AssembledVersion {
         for described in changeset.tables {
             guard let table = catalog.table(named: described.name) else {
                 let name = DroppedName(table: described.name)
-                guard catalog.dropped.contains(name) else { throw .unknown("unknown table \(described.name)") }
+                guard catalog.dropped.contains(name) else { throw .unknown(.missingTable(described.name)) }
                 lost.insert(name)
                 tables.append(nil)
                 continue
             }
-            if table.isPaused { throw .unknown(PauseState.reason + table.name) }
+            if table.isPaused { throw .unknown(.pausedTable(table.name)) }
             var columns: [Int] = []
             for name in described.columns {
                 if let number = table.columnNumbers[name] {
@@ -37,7 +37,7 @@ struct AssembledVersion {
                     continue
                 }
                 let dropped = DroppedName(table: described.name, column: name)
-                guard catalog.dropped.contains(dropped) else { throw .unknown("unknown column \(described.name).\(name)") }
+                guard catalog.dropped.contains(dropped) else { throw .unknown(.schemaMismatch("unknown column \(described.name).\(name)")) }
                 lost.insert(dropped)
                 columns.append(-1)
             }
@@ -61,7 +61,7 @@ struct AssembledVersion {
     }
 
     /// As `add`; returns what the schema does not know in place of throwing it.
-    mutating func addKnown(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) -> String? {
+    mutating func addKnown(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) -> DeferralReason? {
         do throws(MergeFailure) {
             try add(changeset, of: id, catalog: catalog, isWhole: isWhole)
             return nil

@@ -19,8 +19,6 @@ struct PauseState {
     static let patience: Int64 = 30_000_000_000
     /// Ranges of such versions of one actor. Beyond that they are one range, from the first to the last.
     private static let rangeLimit = 256
-    /// How the reason begins for which a version waits.
-    static let reason = "paused table "
 
     /// As the database had them at the last look.
     var thrown: [TablePause] = []

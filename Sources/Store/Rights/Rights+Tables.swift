@@ -1,5 +1,3 @@
-import CSQLite
-
 extension Rights {
     /// Those of the one token for everything. No named token has its name.
     package static let everything: Rights = {
@@ -69,17 +67,4 @@ package final class Bearer: Sendable {
     package let rights: Rights
 
     package init(_ rights: Rights) { self.rights = rights }
-}
-
-extension StoreError {
-    /// SQLITE_AUTH_USER, which SQLite itself does not give.
-    private static let forbiddenCode = SQLITE_AUTH | 1 << 8
-
-    /// A refusal for lack of rights. No case of its own: whoever told all of them apart before still does.
-    package static func forbidden(_ reason: String, sql: String?) -> StoreError {
-        .sqlite(code: forbiddenCode, message: reason, sql: sql)
-    }
-
-    /// The token lacks a right, or the statement names a table that the token does not know.
-    package var isForbidden: Bool { if case .sqlite(Self.forbiddenCode, _, _) = self { true } else { false } }
 }

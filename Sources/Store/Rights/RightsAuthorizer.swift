@@ -54,14 +54,14 @@ final class RightsAuthorizer {
     // MARK: Refusals
 
     func refusal(toRead table: String) -> StoreError {
-        .forbidden("this token may not \(purpose == .following ? "follow" : "read") the table \(table)", sql: sql)
+        .forbidden("the token \(rights.name) may not \(purpose == .following ? "follow" : "read") the table \(table)", sql: sql)
     }
 
     /// For a statement of a kind that is not for the purpose.
     var refusalOfKind: StoreError {
         switch purpose {
-        case .query: .forbidden("this token may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
-        case .transaction: .forbidden("this token may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
+        case .query: .forbidden("the token \(rights.name) may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
+        case .transaction: .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
         case .following: .statementRefused(message: "only a SELECT can be followed", sql: sql)
         }
     }
@@ -76,7 +76,7 @@ final class RightsAuthorizer {
             guard let second else { return refusalOfKind }
             if let reason = AllowedSQL.refusal(of: second) { return .statementRefused(message: reason, sql: sql) }
             guard String(cString: second) == "total_changes" else { return nil }
-            return .forbidden("total_changes() counts the rows of all tables: this token may call changes()", sql: sql)
+            return .forbidden("total_changes() counts the rows of all tables: the token \(rights.name) may call changes()", sql: sql)
         case SQLITE_PRAGMA: return purpose == .query && Self.pragmas.contains(folded(name)) ? nil : refusalOfKind
         // The store judges these as it does for everybody.
         case SQLITE_TRANSACTION, SQLITE_SAVEPOINT: return purpose == .transaction ? nil : purpose == .query ? .notReadOnly : refusalOfKind
@@ -107,10 +107,10 @@ final class RightsAuthorizer {
         if Self.schemaTables.contains(table) { return nil }
         guard purpose == .transaction else { return purpose == .query ? .notReadOnly : refusalOfKind }
         guard rights.mayWrite(table), !unwritable.contains(Self.key(table)) else {
-            return .forbidden("this token may not write the table \(table)", sql: sql)
+            return .forbidden("the token \(rights.name) may not write the table \(table)", sql: sql)
         }
         if mayRead(table) { return nil }
-        guard isInsert else { return .forbidden("this token may not read the table \(table), as UPDATE and DELETE do", sql: sql) }
+        guard isInsert else { return .forbidden("the token \(rights.name) may not read the table \(table), as UPDATE and DELETE do", sql: sql) }
         blindInsert = blindInsert ?? table
         return nil
     }

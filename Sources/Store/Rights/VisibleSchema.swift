@@ -71,8 +71,12 @@ final class VisibleSchema {
 
     /// Passes to a token that sees the same tables. Its right to write may differ, and then no earlier verdict holds for it.
     func adopt(_ other: Rights) {
-        guard purpose == .transaction, !rights.write.isSpelled(as: other.write) else { return }
-        (authorizer.rights, passed, passedBytes) = (other, [], 0)
+        if purpose == .transaction, !rights.write.isSpelled(as: other.write) {
+            (authorizer.rights, passed, passedBytes) = (other, [], 0)
+        } else if rights.name != other.name {
+            // Refusals name the token.
+            authorizer.rights = other
+        }
     }
 
     // MARK: The copy
@@ -188,7 +192,7 @@ final class VisibleSchema {
     private func inspectTriggers(of sql: String) throws(StoreError) {
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
         do throws(StoreError) { _ = try inspect(sql, beside: triggers) } catch {
-            throw error.isPassing ? error : .forbidden("the statement fires a trigger that does what this token may not", sql: sql)
+            throw error.isPassing ? error : .forbidden("the statement fires a trigger that does what the token \(rights.name) may not", sql: sql)
         }
     }
 
@@ -214,9 +218,9 @@ final class VisibleSchema {
         if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
         let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)
         guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }
-        guard purpose == .query else { throw .forbidden("this token can read the schema in queries only", sql: sql) }
+        guard purpose == .query else { throw .forbidden("the token \(rights.name) can read the schema in queries only", sql: sql) }
         guard !authorizer.readsRows else {
-            throw .forbidden("this token cannot read the schema and rows in one statement: ask for each in its own", sql: sql)
+            throw .forbidden("the token \(rights.name) cannot read the schema and rows in one statement: ask for each in its own", sql: sql)
         }
         return prepared
     }
@@ -244,7 +248,7 @@ final class VisibleSchema {
         while try program.step() {
             switch program.text(1) {
             case "VOpen":
-                if let hidden { throw Self.unknown(hidden, sql) }
+                if let hidden { throw unknown(hidden, sql) }
                 if hasPragma { readsSchema = true }
             case "OpenRead", "ReopenIdx":
                 let page = program.integer(3)
@@ -270,10 +274,10 @@ final class VisibleSchema {
         guard case .sqlite(_, let message, _) = error, message.utf8.starts(with: prefix.utf8) else { return error }
         let name = message.utf8.dropFirst(prefix.utf8.count)
         let bare = String(decoding: name.starts(with: "main.".utf8) ? name.dropFirst(5) : name, as: UTF8.self)
-        return rights.mayKnow(bare) ? error : Self.unknown(String(decoding: name, as: UTF8.self), sql)
+        return rights.mayKnow(bare) ? error : unknown(String(decoding: name, as: UTF8.self), sql)
     }
 
-    private static func unknown(_ table: String, _ sql: String) -> StoreError {
-        .forbidden("no such table: \(table), or this token has no right to it", sql: sql)
+    private func unknown(_ table: String, _ sql: String) -> StoreError {
+        .forbidden("no such table: \(table), or the token \(rights.name) has no right to it", sql: sql)
     }
 }

@@ -36,16 +36,19 @@ struct SchemaPlan {
 
     var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
 
-    init(_ script: SchemaScript, _ connection: Connection, _ catalog: Catalog, allowDestructive: Bool) throws(StoreError) {
+    /// - Parameter willPlan: receives each table's name before it is planned, so the caller knows which table an error concerns.
+    init(_ script: SchemaScript, _ connection: Connection, _ catalog: Catalog, allowDestructive: Bool, willPlan: (String) -> Void = { _ in }) throws(StoreError) {
         let listing = try SchemaListing(connection)
         let defaults = DefaultValues()
         for table in script.tables {
+            willPlan(table.shape.name)
             let plan = try Self.plan(
                 table, try listing.shape(of: table.shape.name), defaults, isReplicated: catalog.table(named: table.shape.name) != nil,
                 allowDestructive: allowDestructive)
             if !plan.isEmpty { tables.append(plan) }
         }
         for dropped in script.droppedTables {
+            willPlan(dropped.name)
             try drop(dropped, listing, catalog, allowDestructive: allowDestructive)
         }
     }

@@ -6,10 +6,11 @@ extension Store {
     /// - Throws: what is against the files, and which declaration is accepted where an agent may have made the table; nothing has changed
     ///   then.
     func plan(_ script: SchemaScript, allowDestructive: Bool) throws(StoreError) -> SchemaPlan {
+        var current = ""
         do throws(StoreError) {
-            return try SchemaPlan(script, connection, catalog, allowDestructive: allowDestructive)
+            return try SchemaPlan(script, connection, catalog, allowDestructive: allowDestructive) { current = $0 }
         } catch {
-            guard case .schema(let file, let line, let message) = error, let table = try builtInTable(named: message) else { throw error }
+            guard case .schema(let file, let line, let message) = error, let table = try builtInTable(named: current) else { throw error }
             throw .schema(
                 file: file, line: line,
                 message:
@@ -18,11 +19,10 @@ extension Store {
         }
     }
 
-    /// The one of which a refusal speaks, if it is here as agents make it.
-    private func builtInTable(named message: String) throws(StoreError) -> String? {
+    /// The name of the built-in table, if it exists exactly as agents create it.
+    private func builtInTable(named name: String) throws(StoreError) -> String? {
         guard !options.builtInTables.isEmpty else { return nil }
-        let message = message.lowercased()
-        for made in try SchemaScript(options.builtInTables).tables where message.contains("'\(folded(made.shape.name))'") {
+        for made in try SchemaScript(options.builtInTables).tables where folded(made.shape.name) == folded(name) {
             guard let present = try connection.shape(of: made.shape.name),
                 let change = try? TableChange(made, present, DefaultValues(), allowDestructive: false), change.isEmpty
             else { continue }

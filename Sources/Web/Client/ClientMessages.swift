@@ -77,6 +77,9 @@ public struct ClientResponseHead: Hashable, Sendable {
 
     /// The value of the first field of that name.
     public func value(of name: String) -> String? { fields.first { $0.name == name }?.value }
+
+    /// Nil for a success, and for an error from a proxy, from Corrosion or from an older agent.
+    package var errorCode: ErrorCode? { value(of: ErrorHeader.code).map(ErrorCode.init(rawValue:)) }
 }
 
 /// Why there is no answer, or not all of it.

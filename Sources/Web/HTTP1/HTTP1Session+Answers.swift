@@ -90,7 +90,7 @@ extension HTTP1Session {
 
     func release(_ number: Int32) {
         guard number == self.number else { return }
-        if case .answering = phase { respond(number, Response(status: 500)) }
+        if case .answering = phase { respond(number, Response(status: 500).withErrorCode()) }
         abort(number)
     }
 

@@ -6,7 +6,7 @@ struct HTTPFault: Error, Sendable {
 
     init(_ status: Int, _ reason: StaticString) {
         let text = UnsafeBufferPointer(start: reason.utf8Start, count: reason.utf8CodeUnitCount)
-        response = Response(status: status, contentType: "text/plain; charset=utf-8", body: Array(text))
+        response = Response(status: status, contentType: "text/plain; charset=utf-8", body: Array(text)).withErrorCode()
     }
 
     init(_ response: Response) { self.response = response }
@@ -15,6 +15,6 @@ struct HTTPFault: Error, Sendable {
     static var tunnel: HTTPFault {
         let text = "this is no proxy: it connects to no other server"
         return HTTPFault(
-            Response(status: 405, contentType: "text/plain; charset=utf-8", fields: [HeaderField("allow", "")], body: Array(text.utf8)))
+            Response(status: 405, contentType: "text/plain; charset=utf-8", fields: [HeaderField("allow", "")], body: Array(text.utf8)).withErrorCode())
     }
 }

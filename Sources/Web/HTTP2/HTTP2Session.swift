@@ -308,7 +308,7 @@ final class HTTP2Session: WebSession {
     func release(_ number: Int32) {
         running -= 1
         lost.remove(number)
-        if let stream = streams[number], case .answering = stream.phase { respond(number, Response(status: 500)) }
+        if let stream = streams[number], case .answering = stream.phase { respond(number, Response(status: 500).withErrorCode()) }
         abort(number)
     }
 

@@ -3,15 +3,12 @@ import Synchronization
 extension Exchange {
     /// The same exchange, in which somebody else than its handler has a say.
     ///
-    /// - Parameters:
-    ///   - watch: is given what breaks it off, which to the handler is as if the client had left. Returns what is called when that is not
-    ///     needed any more.
-    ///   - change: of an answer that comes whole.
+    /// - Parameter watch: is given what breaks it off, which to the handler is as if the client had left. Returns what is called when that is not
+    ///   needed any more.
     package func relayed(
-        revokedBy watch: (@escaping @Sendable () -> Void) -> @Sendable () -> Void,
-        changing change: @escaping @Sendable (Response) -> Response = { $0 }
+        revokedBy watch: (@escaping @Sendable () -> Void) -> @Sendable () -> Void
     ) -> Exchange {
-        let carrier = RelayCarrier(self, change)
+        let carrier = RelayCarrier(self)
         let forget = watch { [weak carrier] in carrier?.revoke() }
         carrier.state.withLock { $0.forget = forget }
         return Exchange(carrier: carrier, number: 0)
@@ -39,12 +36,8 @@ private final class RelayCarrier: ExchangeCarrier {
 
     let state = Mutex(State())
     private let exchange: Exchange
-    private let change: @Sendable (Response) -> Response
 
-    init(_ exchange: Exchange, _ change: @escaping @Sendable (Response) -> Response) {
-        self.exchange = exchange
-        self.change = change
-    }
+    init(_ exchange: Exchange) { self.exchange = exchange }
 
     func revoke() {
         let farewell = state.withLock { state in
@@ -66,7 +59,7 @@ private final class RelayCarrier: ExchangeCarrier {
 
     func release(_ number: Int32) { state.withLock { $0.forget.take() }?() }
 
-    func respond(_ number: Int32, _ response: Response) { exchange.respond(change(response)) }
+    func respond(_ number: Int32, _ response: Response) { exchange.respond(response) }
 
     func begin(_ number: Int32, _ head: ResponseHead) {
         exchange.begin(status: head.status, contentType: head.contentType, fields: head.fields, signOfLife: head.signOfLife)

@@ -37,7 +37,7 @@ public struct ServerNames: Sendable {
             host's name alone, because pages of strangers reach it under names of theirs.
 
             """
-        return Response(status: 421, contentType: "text/plain; charset=utf-8", body: Array(text.utf8))
+        return Response(status: 421, contentType: "text/plain; charset=utf-8", body: Array(text.utf8)).withErrorCode()
     }
 
     /// What nearly everybody sends: an IPv4 address, or a name without a dot, with a port or without.

@@ -1,0 +1,59 @@
+import CSQLite
+import PatinaProtocol
+
+/// Classifies store errors. The cases of `StoreError` are frozen, so finer kinds come from SQLite's result codes and from named values.
+extension StoreError {
+    /// The kind of error, as the HTTP API reports it.
+    public var code: ErrorCode {
+        switch self {
+        case .sqlite(let result, let message, _): Self.code(ofResult: result, message)
+        case .schema, .refusedSchema, .notReadOnly: .invalidStatement
+        case .statementRefused: self == .keyOfAnotherTransaction ? .idempotencyKeyReused : .invalidStatement
+        case .corrupt: .storageFailed
+        case .parameter: .invalidParameter
+        case .tooLarge: .limitExceeded
+        case .interrupted: .timeout
+        case .busy: .overloaded
+        case .closed: .unavailable
+        }
+    }
+
+    /// An interruption with an explanation, for which `interrupted` has no payload.
+    package static func timedOut(_ message: String) -> StoreError { .sqlite(code: SQLITE_INTERRUPT, message: message, sql: nil) }
+
+    /// The caller's token lacks a right, or the statement names a table that is hidden from the token.
+    package static func forbidden(_ message: String, sql: String?) -> StoreError { .sqlite(code: authUser, message: message, sql: sql) }
+
+    package var isForbidden: Bool { if case .sqlite(Self.authUser, _, _) = self { true } else { false } }
+
+    /// SQLITE_AUTH_USER, SQLite's code for a user who lacks authorization. Swift does not import the macros of extended result codes.
+    private static let authUser = SQLITE_AUTH | 1 << 8
+    /// SQLITE_CONSTRAINT_DATATYPE.
+    private static let constraintDatatype = SQLITE_CONSTRAINT | 12 << 8
+
+    private static func code(ofResult result: Int32, _ message: String) -> ErrorCode {
+        switch result & 0xFF {
+        case SQLITE_ERROR: code(ofSQLiteMessage: message)
+        case SQLITE_AUTH: result == authUser ? .forbidden : .invalidStatement
+        case SQLITE_CONSTRAINT: result == constraintDatatype ? .datatypeMismatch : .constraintFailed
+        case SQLITE_MISMATCH: .datatypeMismatch
+        case SQLITE_RANGE: .invalidParameter
+        case SQLITE_TOOBIG: .limitExceeded
+        case SQLITE_INTERRUPT: .timeout
+        case SQLITE_BUSY, SQLITE_LOCKED, SQLITE_PROTOCOL: .databaseLocked
+        case SQLITE_NOMEM, SQLITE_SCHEMA: .overloaded
+        case SQLITE_FULL: .diskFull
+        default: .storageFailed
+        }
+    }
+
+    /// SQLite has one result code for all mistakes in a statement, so only its own messages distinguish them.
+    private static func code(ofSQLiteMessage message: String) -> ErrorCode {
+        if message.hasPrefix("no such table: ") { return .noSuchTable }
+        if message.hasPrefix("no such column: ") || message.hasPrefix("table ") && message.contains(" has no column named ") {
+            return .noSuchColumn
+        }
+        let isSyntax = message.hasPrefix("near \"") || message.hasPrefix("unrecognized token: ") || message == "incomplete input"
+        return isSyntax ? .syntaxError : .invalidStatement
+    }
+}

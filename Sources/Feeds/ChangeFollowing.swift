@@ -98,7 +98,9 @@ extension Subscriptions {
                 guard let range = try history.range() else { throw .busy(message: "no history is kept: try again") }
                 if let last = client.last, try !history.contains(last, range) {
                     client.sink.refuse(
-                        .query("the changes behind \(last) are not there any more: read the tables, then follow without `after`", code: .historyLost))
+                        .query(
+                            "the changes behind \(last) are not there any more: read the tables, then follow without `after`",
+                            code: .historyLost))
                     return changeClients.removeAll { $0 === client }
                 }
                 client.isOpen = true

@@ -69,7 +69,9 @@ extension Subscriptions {
     }
 
     private func tell(_ client: TableClient, _ changed: ChangedRows) {
-        if changed.changesSchema, evaluator.schema.table(named: client.table) == nil { return end(client, "the table was dropped", code: .noSuchTable) }
+        if changed.changesSchema, evaluator.schema.table(named: client.table) == nil {
+            return end(client, "the table was dropped", code: .noSuchTable)
+        }
         if changed.missesRows(of: client.table) { return end(client, "more rows changed than can be told: read the table again") }
         let keys = changed.keys(of: client.table)
         guard !keys.isEmpty else { return }

@@ -66,7 +66,8 @@ struct CrossOrigin: Sendable {
             status: 204,
             fields: fields + [
                 HeaderField("access-control-allow-methods", "GET, POST"),
-                HeaderField("access-control-allow-headers", "authorization, content-type, idempotency-key, last-event-id, \(ErrorHeader.optIn)"),
+                HeaderField(
+                    "access-control-allow-headers", "authorization, content-type, idempotency-key, last-event-id, \(ErrorHeader.optIn)"),
                 HeaderField("access-control-max-age", "3600"),
             ])
     }

@@ -64,7 +64,8 @@ extension APIHandler {
                 else {
                     limit.leave()
                     return exchange.respond(
-                        .error(503, "what `after` names has not arrived here: try again later, or at the node that wrote it", code: .timeout))
+                        .error(
+                            503, "what `after` names has not arrived here: try again later, or at the node that wrote it", code: .timeout))
                 }
                 let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
                 exchange.onGone(backend.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))

@@ -48,7 +48,8 @@ extension Response {
         let comment = String(reason.map { $0.isNewline ? " " : $0 })
         return Response(
             status: 200, contentType: "text/event-stream", fields: [HeaderField("cache-control", "no-store")],
-            body: Array(": \(comment)\nretry: 5000\n\n".utf8)).withErrorCode(code)
+            body: Array(": \(comment)\nretry: 5000\n\n".utf8)
+        ).withErrorCode(code)
     }
 
     static func tooLarge(limit: Int, key: String) -> Response {

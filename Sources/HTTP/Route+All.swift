@@ -53,7 +53,8 @@ extension Route {
             ], responses: stream
         ) { try $0.answerBrowser($1) },
         post: Operation(
-            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select, responses: stream
+            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select,
+            responses: stream
         ) { try $0.answerNewSubscription($1) })
 
     private static let subscription = Route(

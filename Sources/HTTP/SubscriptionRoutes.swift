@@ -29,7 +29,8 @@ extension APIHandler {
             return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionAnswer(
-            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
+            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat,
+            inlineCodes: call.request.head.wantsInlineCodes)
         exchange.onGone(node(for: call).subscribe(request, into: answer))
     }
 
@@ -74,7 +75,8 @@ extension APIHandler {
         }
         let backend = node(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
-        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
+        let answer = ChangeFeedAnswer(
+            to: exchange, tables: tables, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
         Task {
             do throws(StoreError) {
                 for table in tables.sorted() where try await !hasTable(table) {
@@ -91,6 +93,10 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)))
+        call.exchange.onGone(
+            node(for: call).follow(
+                call.name,
+                into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes))
+        )
     }
 }

@@ -12,7 +12,9 @@ extension Route {
         ) { api, call in
             guard let overview = api.overview else { return call.exchange.respond(.error(404, ClusterPage.howToOpen)) }
             call.answer { [rights = call.bearer?.rights] in
-                guard let body = await overview.body()?.json(for: rights) else { return .error(503, "the node is shutting down", code: .unavailable) }
+                guard let body = await overview.body()?.json(for: rights) else {
+                    return .error(503, "the node is shutting down", code: .unavailable)
+                }
                 return Response(
                     status: 200, contentType: "application/json", fields: [HeaderField("cache-control", "no-store")], body: body)
             }

@@ -13,9 +13,10 @@ struct KeyOrder {
         if theirs == ours { return nil }
         let places = ours.compactMap { theirs.firstIndex(of: $0) }
         guard places.count == ours.count, theirs.count == ours.count else {
-            throw .unknown(.schemaMismatch(
-                "table \(table.name) has the primary key (\(table.keyColumns.map(\.name).joined(separator: ", "))) here and "
-                    + "(\(described.keys.joined(separator: ", "))) there"))
+            throw .unknown(
+                .schemaMismatch(
+                    "table \(table.name) has the primary key (\(table.keyColumns.map(\.name).joined(separator: ", "))) here and "
+                        + "(\(described.keys.joined(separator: ", "))) there"))
         }
         self.places = places
     }

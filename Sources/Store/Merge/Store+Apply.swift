@@ -334,7 +334,8 @@ struct ApplyBatch {
     }
 
     /// Keeps a chunk until the rest of its version, or the schema for it, is there.
-    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure) {
+    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure)
+    {
         try store.countWaiting(chunk, site: site, reason: reason)
         if reason == nil { try store.checkRoom(for: chunk, site: site) }
         store.buffered.bytes += chunk.body.count

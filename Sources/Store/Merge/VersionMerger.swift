@@ -61,7 +61,8 @@ struct AssembledVersion {
     }
 
     /// As `add`; returns what the schema does not know in place of throwing it.
-    mutating func addKnown(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) -> DeferralReason? {
+    mutating func addKnown(_ changeset: Changeset, of id: ChunkID, catalog: Catalog, isWhole: Bool) throws(MergeFailure) -> DeferralReason?
+    {
         do throws(MergeFailure) {
             try add(changeset, of: id, catalog: catalog, isWhole: isWhole)
             return nil

@@ -61,7 +61,8 @@ final class RightsAuthorizer {
     var refusalOfKind: StoreError {
         switch purpose {
         case .query: .forbidden("the token \(rights.name) may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
-        case .transaction: .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
+        case .transaction:
+            .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
         case .following: .statementRefused(message: "only a SELECT can be followed", sql: sql)
         }
     }
@@ -110,7 +111,9 @@ final class RightsAuthorizer {
             return .forbidden("the token \(rights.name) may not write the table \(table)", sql: sql)
         }
         if mayRead(table) { return nil }
-        guard isInsert else { return .forbidden("the token \(rights.name) may not read the table \(table), as UPDATE and DELETE do", sql: sql) }
+        guard isInsert else {
+            return .forbidden("the token \(rights.name) may not read the table \(table), as UPDATE and DELETE do", sql: sql)
+        }
         blindInsert = blindInsert ?? table
         return nil
     }

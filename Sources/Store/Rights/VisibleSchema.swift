@@ -192,7 +192,8 @@ final class VisibleSchema {
     private func inspectTriggers(of sql: String) throws(StoreError) {
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
         do throws(StoreError) { _ = try inspect(sql, beside: triggers) } catch {
-            throw error.isPassing ? error : .forbidden("the statement fires a trigger that does what the token \(rights.name) may not", sql: sql)
+            throw error.isPassing
+                ? error : .forbidden("the statement fires a trigger that does what the token \(rights.name) may not", sql: sql)
         }
     }
 

@@ -37,7 +37,9 @@ struct SchemaPlan {
     var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
 
     /// - Parameter willPlan: receives each table's name before it is planned, so the caller knows which table an error concerns.
-    init(_ script: SchemaScript, _ connection: Connection, _ catalog: Catalog, allowDestructive: Bool, willPlan: (String) -> Void = { _ in }) throws(StoreError) {
+    init(
+        _ script: SchemaScript, _ connection: Connection, _ catalog: Catalog, allowDestructive: Bool, willPlan: (String) -> Void = { _ in }
+    ) throws(StoreError) {
         let listing = try SchemaListing(connection)
         let defaults = DefaultValues()
         for table in script.tables {

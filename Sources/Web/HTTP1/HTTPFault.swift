@@ -15,6 +15,7 @@ struct HTTPFault: Error, Sendable {
     static var tunnel: HTTPFault {
         let text = "this is no proxy: it connects to no other server"
         return HTTPFault(
-            Response(status: 405, contentType: "text/plain; charset=utf-8", fields: [HeaderField("allow", "")], body: Array(text.utf8)).withErrorCode())
+            Response(status: 405, contentType: "text/plain; charset=utf-8", fields: [HeaderField("allow", "")], body: Array(text.utf8))
+                .withErrorCode())
     }
 }

@@ -52,10 +52,26 @@ struct FailureTests {
         "lost-then-busy": [.lose, busy], "lost-then-denied": [.lose, .answer(401, "")], "lost-then-failed": [.lose, .pass],
     ]
 
+    @Test("failures: errors carry the agent's code, also after the first row")
+    func codes() async throws {
+        func code(_ body: () async throws -> Void) async -> ErrorCode? {
+            do { try await body() } catch { return (error as? AgentClientError)?.code }
+            return nil
+        }
+        try await withRealAgent { url in
+            let client = try AgentClient(url)
+            #expect(await code { _ = try await client.execute([Statement("DELETE FROM absent")]) } == .noSuchTable)
+            #expect(await code { for try await _ in client.query("SELEC 1") {} } == .syntaxError)
+            let failsLater = "SELECT json(column1) FROM (VALUES ('1'), ('{'))"
+            #expect(await code { for try await _ in client.query(failsLater) {} } == .invalidStatement)
+        }
+    }
+
     @Test("failures: every row of the manual's table is so")
     func table() async throws {
         let page = URL(fileURLWithPath: #filePath).appending(path: "../../../docs/reference/errors.md").standardized
-        let rows = try String(contentsOf: page, encoding: .utf8).split(separator: "\n").filter { $0.hasPrefix("| `") }
+        let section = try String(contentsOf: page, encoding: .utf8).components(separatedBy: "## Outcome of a failed transaction")[1]
+        let rows = section.split(separator: "\n").filter { $0.hasPrefix("| `") }
             .map { $0.split(separator: "|").map { $0.trimmingCharacters(in: [" ", "`"]) } }
         #expect(Set(rows.map { $0[0] }) == Set(Self.plays.keys))
         try await withRealAgent { url in

@@ -14,22 +14,6 @@ enum MergeFailure: Error {
     case store(StoreError)
 }
 
-/// Why a version cannot be merged until the local schema changes or a table is resumed.
-enum DeferralReason: Hashable, CustomStringConvertible {
-    case missingTable(String)
-    case pausedTable(String)
-    /// Any other difference between the local schema and the writer's, in words.
-    case schemaMismatch(String)
-
-    var description: String {
-        switch self {
-        case .missingTable(let name): "unknown table \(name)"
-        case .pausedTable(let name): "paused table \(name)"
-        case .schemaMismatch(let text): text
-        }
-    }
-}
-
 /// Merges the rows of one version of another actor: a look at its clock, a decision in memory, one write.
 ///
 /// The row itself is read only where two cells have equal column versions.

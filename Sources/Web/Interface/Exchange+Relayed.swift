@@ -3,8 +3,8 @@ import Synchronization
 extension Exchange {
     /// The same exchange, in which somebody else than its handler has a say.
     ///
-    /// - Parameter watch: is given what breaks it off, which to the handler is as if the client had left. Returns what is called when that is not
-    ///   needed any more.
+    /// - Parameter watch: receives a closure that aborts the exchange; to the handler this looks like a client disconnect. It returns a
+    ///   closure that cancels the watch.
     package func relayed(
         revokedBy watch: (@escaping @Sendable () -> Void) -> @Sendable () -> Void
     ) -> Exchange {

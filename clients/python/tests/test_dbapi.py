@@ -27,6 +27,7 @@ CREATE INDEX notes_text ON notes (text);
 CREATE TABLE dbapi20test_booze (id INTEGER PRIMARY KEY, name TEXT);
 CREATE TABLE dbapi20test_barflys (id INTEGER PRIMARY KEY, name TEXT, drink TEXT);
 CREATE TABLE "key""s" (id INTEGER NOT NULL PRIMARY KEY) WITHOUT ROWID;
+CREATE TABLE strictly (id INTEGER NOT NULL PRIMARY KEY, number INTEGER) STRICT;
 """
 INSERT = "INSERT INTO notes (id, text) VALUES (?, 'a')"
 
@@ -191,6 +192,11 @@ def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Cli
         ("DELETE FROM absent", (), dbapi.ProgrammingError),
         ("SELECT ?", (object(),), dbapi.ProgrammingError),
         (INSERT, (2**63,), dbapi.DataError),
+        ("UPDATE notes SET text = 'a", (), dbapi.ProgrammingError),
+        ("UPDATE notes SET text = length(1, 2)", (), dbapi.ProgrammingError),
+        ("INSERT INTO notes (id) VALUES (1); INSERT INTO notes (id) VALUES (2)", (), dbapi.ProgrammingError),
+        ("INSERT INTO notes (id) VALUES ('x')", (), dbapi.IntegrityError),
+        ("INSERT INTO strictly VALUES (1, 'x')", (), dbapi.IntegrityError),
     ],
 )
 def test_errors(local: LocalAgent, operation: str, params: Any, kind: type[Exception]) -> None:

@@ -17,7 +17,8 @@ import patina_client
 from patina_client import AsyncClient, Client, OutcomeUnknown, PatinaError, Reconnect, messages
 
 PAGE = pathlib.Path(__file__).parents[3] / "docs/reference/errors.md"
-LINES = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
+SECTION = PAGE.read_text().partition("## Outcome of a failed transaction")[2]
+LINES = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in SECTION.splitlines() if line.startswith("| `")]
 ROWS = {kind: (known, again == "yes", python) for kind, _, known, again, python, *_ in LINES}
 
 INSERT = "INSERT INTO rows (number) VALUES (1)"

@@ -30,7 +30,7 @@ export class UpdateFeed implements Feed<UpdateEvent> {
   }
 
   take(line: Line): UpdateEvent | undefined {
-    if (line.error !== undefined) throw new LostError(line.error);
+    if (line.error !== undefined) throw new LostError(line.error, line.code);
     if (line.notify) return { type: line.notify[0], key: decodeCells(line.notify[1]) };
   }
 
@@ -97,14 +97,15 @@ export class ChangeFeed implements Feed<ChangeEvent> {
   }
 
   isLoss(error: RequestError): boolean {
-    const { code, isAgents = false } = factsOf(error);
+    const { code } = error;
+    const { isAgents = false } = factsOf(error);
     if (!this.hasPlace || error.status !== 400) return false;
     // Former agents have no codes.
     return code === undefined ? isAgents && !error.reason.startsWith("no such table") : code === "history_lost";
   }
 
   take(line: Line): ChangeEvent | undefined {
-    if (line.error !== undefined) throw new LostError(line.error);
+    if (line.error !== undefined) throw new LostError(line.error, line.code);
     if (line.position !== undefined) {
       const isFirst = this.#after === undefined;
       this.#after = line.position;

@@ -35,8 +35,9 @@ export class RequestError extends PatinaError {
   /**
    * @param status The HTTP status. 200 when a query failed after its first rows.
    * @param reason What the agent said, such as `no such table: notes`.
+   * @param code The kind of error, such as `constraint_failed` (docs/reference/errors.md). Undefined from proxies and most older agents.
    */
-  constructor(message: string, readonly status: number, readonly reason: string) {
+  constructor(message: string, readonly status: number, readonly reason: string, readonly code?: string) {
     super(message);
   }
 
@@ -50,8 +51,11 @@ export class RequestError extends PatinaError {
 export class LostError extends PatinaError {
   override name = "LostError";
 
-  /** @param reason Why, in the words of the agent where it said so. */
-  constructor(readonly reason: string) {
+  /**
+   * @param reason The cause, in the agent's words if it gave one.
+   * @param code The agent's error code, if it sent one.
+   */
+  constructor(readonly reason: string, readonly code?: string) {
     super(`the stream cannot go on where it was: ${reason}. Begin anew, or let \`restart: true\` do so`);
   }
 }

@@ -16,8 +16,6 @@ export interface Facts {
   isNotRun?: boolean;
   /** Of a refusal: the agent has looked for the transaction's key, and run its statements in vain. */
   isVerdict?: boolean;
-  /** Of a refusal, such as `history_lost`. */
-  code?: string;
 }
 
 const known = new WeakMap<object, Facts>();
@@ -107,7 +105,9 @@ const aboutPassword = ": the url has a name or password, which only a proxy take
  * @param body Undefined when it broke off.
  * @param hasPassword The request had the name and password of the URL.
  */
-export function refusal(place: string, { status, statusText }: Response, body: string | undefined, hasPassword: boolean): RequestError {
+export function refusal(place: string, response: Response, body: string | undefined, hasPassword: boolean): RequestError {
+  const { status, statusText } = response;
+  const code = response.headers.get("patina-error-code") ?? undefined;
   let json: { error?: unknown; code?: string; results?: { error?: unknown }[] } | null = null;
   try {
     json = JSON.parse(body ?? "");
@@ -118,8 +118,16 @@ export function refusal(place: string, { status, statusText }: Response, body: s
   const isJSON = typeof said === "string";
   const reason = (isJSON ? said : body?.trim().slice(0, longestText)) || statusText || "no reason given";
   const hint = hasPassword && status === 400 && !isJSON ? aboutPassword : advice[status] ?? "";
-  const error = new RequestError(`${place}: ${status}, ${reason}${hint}`, status, reason);
-  // The words are for former agents, which have no codes.
+  const error = new RequestError(`${place}: ${status}, ${reason}${hint}`, status, reason, code ?? json?.code);
+  if (code !== undefined) {
+    known.set(error, {
+      isNotRun: code !== "outcome_unknown" && code !== "internal_error",
+      isAgents: true,
+      isVerdict: code === "idempotency_key_reused" || json?.code === "statement_failed",
+    });
+    return error;
+  }
+  // Older agents send no code header, so their messages decide.
   const isOpen = json?.code === "outcome_unknown" || /^(rusqlite: disk I\/O error|the answer under the idempotency key)/.test(reason);
   const isOfStatement = json?.code === "statement_failed" || /^rusqlite: .*(no such |constraint failed)/.test(reason);
   const isTakenBack = isJSON && json?.results?.[0]?.error === said && [422, 500, 503].includes(status) && !isOpen;
@@ -127,7 +135,6 @@ export function refusal(place: string, { status, statusText }: Response, body: s
     isNotRun: isTakenBack || (status === 503 && /^(max concurrency|too many)/.test(body ?? "")),
     isAgents: isJSON || (status === 503 && body !== undefined && /^($|max concurrency|too many)/.test(body)),
     isVerdict: isTakenBack && (status === 422 || (status === 500 && isOfStatement)),
-    code: json?.code,
   });
   return error;
 }

@@ -160,7 +160,7 @@ async function connect(
       return { exchange, place };
     } catch (error) {
       place?.release();
-      if (error instanceof RequestError && feed.isLoss?.(error)) throw new LostError(error.reason);
+      if (error instanceof RequestError && feed.isLoss?.(error)) throw new LostError(error.reason, error.code);
       if (!mayPass(error) || signal.aborted) throw error;
       transport.failed(agent, error);
       if (failure === undefined || !isHopeless(error)) failure = error;

@@ -14,6 +14,8 @@ export interface Line {
   position?: number;
   missing?: { id: number; tables: string[] };
   error?: string;
+  /** The kind of `error`. */
+  code?: string;
 }
 
 /** Lines without the last one's end. Empty ones are signs of life. Throws when one is no JSON object. */

@@ -104,7 +104,7 @@ class RowAnswer<T> {
         } else if (line.columns) this.#make = this.shape(this.columns = line.columns);
         else if (line.eoq) this.isWhole = true;
         else if (line.error !== undefined && rows.length < most) {
-          throw new RequestError(`the query failed after its first rows: ${line.error}`, 200, line.error);
+          throw new RequestError(`the query failed after its first rows: ${line.error}`, 200, line.error, line.code);
         }
       }
     }

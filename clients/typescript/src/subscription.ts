@@ -1,5 +1,4 @@
 import { LostError, type RequestError } from "./errors.ts";
-import { factsOf } from "./failure.ts";
 import type { Feed } from "./follow.ts";
 import type { Line } from "./lines.ts";
 import type { RowReader } from "./rows.ts";
@@ -45,7 +44,7 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   }
 
   isLoss(error: RequestError): boolean {
-    return this.hasPlace && (error.status === 404 || factsOf(error).code === "history_lost");
+    return this.hasPlace && (error.status === 404 || error.code === "history_lost");
   }
 
   opened(response: Response): undefined {
@@ -53,7 +52,7 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   }
 
   take(line: Line): SubscriptionEvent<T> | undefined {
-    if (line.error !== undefined) throw new LostError(line.error);
+    if (line.error !== undefined) throw new LostError(line.error, line.code);
     if (line.change) return this.#takeChange(line.change as ChangeCells);
     if (line.columns) {
       this.#shape = objectShape(line.columns, this.reader);

@@ -1,7 +1,7 @@
 import { type Agent, Agents } from "./agents.ts";
 import { PatinaError, RequestError } from "./errors.ts";
 import { Exchange, type Patience } from "./exchange.ts";
-import { describe, factsOf, mayPass, noAnswer, refusal, unreached } from "./failure.ts";
+import { describe, factsOf, isInBrowser, mayPass, noAnswer, refusal, unreached } from "./failure.ts";
 import type { ClientSettings, Logger, TokenSource } from "./options.ts";
 import { defaultReconnect, defaultResend, pauseBefore, type ReconnectOptions } from "./retry.ts";
 import { now, onAbort, pause } from "./signals.ts";
@@ -66,7 +66,7 @@ export class Transport {
       return exchange;
     } catch (error) {
       // Former agents and Corrosion refuse the form before anything runs.
-      const isOfForm = error instanceof RequestError && !/idempotency.key/.test(error.reason) &&
+      const isOfForm = error instanceof RequestError && error.code === undefined && !/idempotency.key/.test(error.reason) &&
         (error.status === 422 || (error.status === 400 && !factsOf(error).isAgents));
       if (!isOfForm) throw error;
     }
@@ -151,6 +151,8 @@ export class Transport {
         const headers: Record<string, string> = {};
         if (body !== undefined) headers["content-type"] = "application/json";
         if (call.key !== undefined) headers["idempotency-key"] = call.key;
+        // An older agent's CORS preflight would reject this header.
+        if (!isInBrowser || agent.url.origin === location.origin) headers["patina-inline-codes"] = "true";
         const authorization = token === undefined ? agent.basic : `Bearer ${token}`;
         if (authorization !== undefined) headers.authorization = authorization;
         const url = new URL(address + queryOf(call));

@@ -14,7 +14,8 @@ interface Play extends Partial<ClientSettings> {
 }
 
 const page = await Deno.readTextFile(new URL("../../../docs/reference/errors.md", import.meta.url));
-const [head, , ...lines] = page.split("\n").filter((line) => line.startsWith("|")).map((line) =>
+const section = page.split("## Outcome of a failed transaction")[1];
+const [head, , ...lines] = section.split("\n").filter((line) => line.startsWith("|")).map((line) =>
   line.split("|").map((cell) => cell.trim())
 );
 const table = lines.map((cells) => {

@@ -41,7 +41,10 @@ class Warning(builtins.Warning):  # noqa: A001 - the name is PEP 249's
 
 
 class Error(errors.PatinaError):
-    """Its `__cause__` is the error of the client, where there is one."""
+    """The base of all DB-API errors. Its `__cause__` is the client's error, if there is one."""
+
+    code: str | None = None
+    """The agent's error code, such as `constraint_failed`; None if the agent sent none."""
 
 
 class InterfaceError(Error):
@@ -95,7 +98,28 @@ def TimeFromTicks(ticks: float) -> datetime.time:  # noqa: N802 - the name is PE
 STRING, BINARY, NUMBER, DATETIME, ROWID = "STRING", "BINARY", "NUMBER", "DATETIME", "ROWID"
 """In SQLite values have types, and columns of results have none: `description` says None, as that of `sqlite3` does."""
 
+_ERRORS_BY_CODE: dict[str, type[DatabaseError]] = {
+    "bad_request": ProgrammingError,
+    "syntax_error": ProgrammingError,
+    "no_such_table": ProgrammingError,
+    "no_such_column": ProgrammingError,
+    "invalid_statement": ProgrammingError,
+    "invalid_parameter": ProgrammingError,
+    "constraint_failed": IntegrityError,
+    "datatype_mismatch": IntegrityError,  # As in `sqlite3`.
+    "limit_exceeded": DataError,
+}
 _WRONG_STATEMENT = ("no such ", "syntax error", "has no column", "parameter", "not allowed", "values for", "ambiguous", "incomplete input")
+
+
+def _error_class(error: errors.RequestFailed) -> type[DatabaseError]:
+    # Older agents send no code, or only "statement_failed". Their messages decide.
+    if error.code not in (None, "statement_failed"):
+        return _ERRORS_BY_CODE.get(str(error.code), OperationalError)
+    if "constraint failed" in error.reason:
+        return IntegrityError
+    is_wrong = error.status == 400 or (error.status == 500 and any(words in error.reason for words in _WRONG_STATEMENT))
+    return ProgrammingError if is_wrong else OperationalError
 
 
 @contextmanager
@@ -109,10 +133,9 @@ def _translated() -> Iterator[None]:
         unknown.key, unknown.agent = error.key, error.agent
         raise unknown from error
     except errors.RequestFailed as error:
-        if "constraint failed" in error.reason:
-            raise IntegrityError(str(error)) from error
-        is_wrong = error.status == 400 or (error.status == 500 and any(words in error.reason for words in _WRONG_STATEMENT))
-        raise (ProgrammingError if is_wrong else OperationalError)(str(error)) from error
+        failed = _error_class(error)(str(error))
+        failed.code = error.code
+        raise failed from error
     except errors.PatinaError as error:
         raise OperationalError(str(error)) from error
     except TypeError as error:

@@ -34,14 +34,14 @@ class RequestFailed(PatinaError):
     _is_verdict = False
     """The agent has looked for the key of a transaction: no earlier attempt is committed either."""
 
-    def __init__(self, message: str, status: int = 200) -> None:
+    def __init__(self, message: str, status: int = 200, code: str | None = None) -> None:
         super().__init__(message)
         self.status = status
         """The HTTP status; 200 when the error came in the middle of an answer."""
         self.reason = message
         """What the agent said, such as `no such table: notes`."""
-        self.code: str | None = None
-        """Of a stream that is refused: `history_lost` or `no_such_table`. Former agents say none."""
+        self.code = code
+        """The kind of error, such as `constraint_failed` (docs/reference/errors.md). None from proxies and most older agents."""
 
 
 class Unavailable(RequestFailed):

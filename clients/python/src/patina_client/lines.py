@@ -53,7 +53,7 @@ def _messages(lines: bytes) -> Iterator[dict[str, Any]]:
         if type(message) is not dict:
             raise unexpected(line)
         if "error" in message:
-            raise RequestFailed(str(message["error"]))
+            raise RequestFailed(str(message["error"]), code=message.get("code"))
         yield message
 
 

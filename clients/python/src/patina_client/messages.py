@@ -166,8 +166,8 @@ def read_table_stats(body: bytes) -> TableStats:
     raise unexpected(body)
 
 
-def failure(status: int, body: bytes) -> RequestFailed:
-    """The error that an answer with another status than 200 stands for."""
+def failure(status: int, body: bytes, code: str | None = None) -> RequestFailed:
+    """The error for a response whose status is not 200. `code` is its patina-error-code header."""
     match answer := _json(body):
         case {"error": said} | {"results": [{"error": said}]}:
             reason, is_agents = str(said), True
@@ -180,10 +180,14 @@ def failure(status: int, body: bytes) -> RequestFailed:
         error: RequestFailed = Unavailable(f"{text} (status {status}): try again later, or at another agent", status)
     else:
         error = RequestFailed(f"{text} (status {status})", status)
-    error.reason, error.code = reason, answer.get("code") if isinstance(answer, dict) else None
+    outcome = answer.get("code") if isinstance(answer, dict) else None
+    error.reason, error.code = reason, code or outcome
     error._is_agents = is_agents
-    if is_agents and "results" in answer and status in (422, 500, 503):
-        # The words are for former agents, which have no codes.
+    if code:
+        error._is_not_run = code not in ("outcome_unknown", "internal_error")
+        error._is_verdict = code == "idempotency_key_reused" or outcome == "statement_failed"
+    elif is_agents and "results" in answer and status in (422, 500, 503):
+        # Older agents send no code header, so their messages decide.
         is_open = error.code == "outcome_unknown" or reason.startswith(("rusqlite: disk I/O error", "the answer under the idempotency key"))
         is_of_statement = error.code == "statement_failed" or bool(re.match("rusqlite: .*(no such |constraint failed)", reason))
         error._is_not_run = not is_open

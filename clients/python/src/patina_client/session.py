@@ -247,7 +247,8 @@ class Session:
                 if was_compact and not is_compact:
                     agent.takes_compact = False
                 return answer
-            error = messages.failure(answer.status, (yield from _whole(answer, request.silence, REFUSAL_BYTES)))
+            body = yield from _whole(answer, request.silence, REFUSAL_BYTES)
+            error = messages.failure(answer.status, body, answer.headers.get("patina-error-code"))
             if is_compact and _is_about_form(error):
                 is_compact = False
                 continue
@@ -278,7 +279,7 @@ def _whole(answer: Answer, silence: float | None, limit: float = float("inf")) -
 
 def _is_about_form(error: RequestFailed) -> bool:
     """As former agents and Corrosion refuse statements that they cannot read, before any of them runs."""
-    return error.status in (400, 422) and not error._is_agents and "idempotency-key" not in error.reason
+    return error.status in (400, 422) and not error.code and not error._is_agents and "idempotency-key" not in error.reason
 
 
 def _tell(log: logging.Logger, listener: Callable[..., object] | None, *arguments: object) -> None:

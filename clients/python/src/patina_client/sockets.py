@@ -52,6 +52,8 @@ class Sockets:
         head = f"{request.method} {self._address.prefix}{request.path}{self._fields}"
         if authorization:
             head += f"authorization: {authorization}\r\n"
+        if request.kind in ("read", "stream"):
+            head += "patina-inline-codes: true\r\n"
         if request.key:
             head += f"idempotency-key: {request.key}\r\n"
         if request.method == "POST":

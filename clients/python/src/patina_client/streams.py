@@ -176,9 +176,11 @@ class Changes(Stream[Position | RowChange | Missing]):
     def is_lost(self, error: PatinaError) -> bool:
         if self._last is None or not isinstance(error, RequestFailed):
             return False
+        if error.status == 200:
+            return True
         if error.code:
             return error.code == "history_lost"
-        return error.status == 200 or (error.status == 400 and error._is_agents and not error.reason.startswith("no such table"))
+        return error.status == 400 and error._is_agents and not error.reason.startswith("no such table")
 
     def forget(self) -> None:
         self._last, self._has_position = None, False

@@ -24,6 +24,8 @@ LAST_PIECES = 16
 
 def _request(address: Address, request: Request, body: bytes | None, authorization: str | None) -> httpx.Request:
     fields = {"content-type": "application/json", "authorization": authorization, "idempotency-key": request.key}
+    if request.kind in ("read", "stream"):
+        fields["patina-inline-codes"] = "true"
     timeout = httpx.Timeout(request.silence, connect=CONNECT_SECONDS, pool=CONNECT_SECONDS)
     return httpx.Request(
         request.method,

@@ -88,17 +88,6 @@ static inline int patina_is_in_memory(int descriptor) {
 #endif
 }
 
-// 1 for an open file whose file system is known to write over a block where it lies, and to append under the file's lock: ext4 and XFS.
-static inline int patina_overwrites_in_place(int descriptor) {
-#ifdef __linux__
-    struct statfs status;
-    return fstatfs(descriptor, &status) == 0 && (status.f_type == EXT4_SUPER_MAGIC || status.f_type == XFS_SUPER_MAGIC);
-#else
-    (void)descriptor;
-    return 0;
-#endif
-}
-
 // A virtual table's C part is a struct that begins with sqlite3_vtab; what follows belongs to the module.
 typedef struct patina_savepoint_table {
     sqlite3_vtab base;

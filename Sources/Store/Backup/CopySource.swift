@@ -7,12 +7,9 @@ package final class CopySource {
     private let scale: StoreScale
     /// Bytes of a write-ahead log that is not held back any longer than must be: the agent warns of one so long.
     private let longLog: Int64
-    /// Commits that do not sync gain nothing by headroom.
-    private let commitsSync: Bool
     private var spool: CopySpool?
     /// While the copy is not whole.
     private var making: (maker: CopyMaker, reader: ReaderClocks)?
-    private var headroom: LogHeadroom?
 
     /// With connections of its own, beside the writer.
     package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
@@ -21,7 +18,6 @@ package final class CopySource {
         self.location = location
         scale = options.scale
         longLog = 4 * options.logBytes
-        commitsSync = options.synchronous == .full
     }
 
     deinit { endMaking() }
@@ -76,13 +72,10 @@ package final class CopySource {
                 Self.end(reader)
                 throw error
             }
-            if commitsSync, case .file(let path) = location { headroom = LogHeadroom(database: path) }
         }
         guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
-        let logBytes = heldLogBytes
-        if logBytes <= longLog { headroom?.keep(ahead: logBytes, between: between) }
-        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: logBytes > longLog)
+        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: heldLogBytes > longLog)
     }
 
     /// Not the size of its file, which stays large for a while after a bulk load; and none of a log that is all checkpointed.
@@ -173,7 +166,7 @@ package final class CopySource {
 
     private func endMaking() {
         guard let reader = making?.reader else { return }
-        (making, headroom) = (nil, nil)
+        making = nil
         Self.end(reader)
     }
 

@@ -32,10 +32,6 @@ package final class Connection {
     /// For connections that run the queries of clients. The writer asks it by itself, for their statements only.
     var indexAlarm: IndexAlarm?
     let interrupter: Interrupter
-    /// Nil where SQLite gets all the locks that it asks for.
-    private(set) var writerLocks: WriterLocks?
-    /// The database is neither in memory nor on a simulated disk.
-    let isOfSystemFile: Bool
     private var isClosed = false
 
     /// The function that the guards of replicated tables call: only our connections define it, so that a plain `sqlite3` that
@@ -44,8 +40,7 @@ package final class Connection {
 
     /// - Parameters:
     ///   - definesGuard: for a connection that has to evaluate the guard indexes of earlier builds without writing, as a check does.
-    ///   - joinsLogWrites: a transaction's pages reach a database file's log in one system call, and it takes one lock; for the
-    ///     connection that writes.
+    ///   - joinsLogWrites: a transaction's pages reach a database file's log in one system call; for the connection that writes.
     ///   - watchesClock: for a connection that must know whether a result depends on the time.
     ///   - hasLookaside: false saves memory. SQLite takes this setting only before a function is defined.
     ///   - isGuarded: false for `unguarded` only.
@@ -78,7 +73,6 @@ package final class Connection {
             vfs = "memdb"
             flags |= SQLITE_OPEN_URI | SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         }
-        isOfSystemFile = if case .file = location { true } else { false }
         clockWatch = watchesClock ? ClockWatch(below: vfs) : nil
         if let clockWatch { vfs = clockWatch.name }
         userStatements = StatementCache(limit: userStatementLimit)
@@ -92,7 +86,6 @@ package final class Connection {
         }
         handle = opened
         interrupter = Interrupter(opened)
-        if isOfSystemFile, joinsLogWrites { writerLocks = databaseFile.flatMap { WriterLocks($0) } }
         if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
         guard isGuarded else { return }
         try FunctionGuards.install(on: self)
@@ -132,7 +125,6 @@ package final class Connection {
         isClosed = true
         interrupter.invalidate()
         dropStatements()
-        writerLocks = nil
         sqlite3_close_v2(handle)
     }
 
@@ -289,6 +281,9 @@ package final class Connection {
     }
 
     var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
+
+    /// Begins a transaction that holds the write lock from the start.
+    func beginWriting() throws(StoreError) { try statement(.begin).run() }
 
     /// Ends the transaction, if one is open, and takes back what it did.
     package func rollBack() {

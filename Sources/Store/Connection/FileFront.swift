@@ -39,14 +39,6 @@ struct FileFront<State> {
         memory = UnsafeMutableRawPointer(mutating: methods)
     }
 
-    /// Calls the methods below as if this front were not there: they may be another front's, which is found by way of the file.
-    func steppingAside(_ file: UnsafeMutablePointer<sqlite3_file>?, _ body: (UnsafePointer<sqlite3_io_methods>) -> Int32) -> Int32 {
-        let own = file?.pointee.pMethods
-        file?.pointee.pMethods = below
-        defer { file?.pointee.pMethods = own }
-        return body(below)
-    }
-
     /// Gives the file its methods back. This front must not be used afterwards.
     func remove(from file: UnsafeMutablePointer<sqlite3_file>?) {
         file?.pointee.pMethods = below

@@ -189,7 +189,7 @@ extension Connection {
 
     private func checkpoint() throws(StoreError) -> Checkpointer.Outcome {
         var (log, moved): (Int32, Int32) = (-1, -1)
-        let code = joiningMoves { sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &log, &moved) }
+        let code = sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &log, &moved)
         guard code == SQLITE_OK || code & 0xFF == SQLITE_BUSY else { throw error(code, sql: nil) }
         guard log > 0 else { return .empty }
         return Checkpointer.Outcome(logPages: Int(log), waitingPages: Int(log - max(0, moved)))

@@ -99,7 +99,7 @@ struct LogIndex {
 
     /// Calls `body` with frames and their pages, ascending. It ends early where the index cannot be read.
     @inline(__always)
-    func forEachPage(in range: Range<UInt32>, _ body: (_ frame: UInt32, _ page: UInt32) -> Void) {
+    private func forEachPage(in range: Range<UInt32>, _ body: (_ frame: UInt32, _ page: UInt32) -> Void) {
         var frame = Int(range.lowerBound)
         while frame < range.upperBound {
             let (number, first) = (frame + Self.headerSlots).quotientAndRemainder(dividingBy: Self.regionSlots)

@@ -1,5 +1,5 @@
-// Goal: a checkpoint writes neighbours together, and counts no page as moved whose write has failed.
-// Method: a front before the database's file counts the writes, and refuses one of them.
+// Goal: a checkpoint counts no page as backfilled whose write failed, and does not disturb readers.
+// Method: a shim on the database file counts the writes and fails one of them.
 
 import CSQLite
 import PatinaProtocol
@@ -7,7 +7,7 @@ import Testing
 
 @testable import PatinaStore
 
-@Suite struct JoinedMovesTests {
+@Suite struct CheckpointWriteTests {
     private typealias Counter = FileFront<(writes: Int, refused: Int)>
     private static let rows =
         "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 100) SELECT i, zeroblob(3000) FROM s"
@@ -16,9 +16,6 @@ import Testing
     private func checkpoint(_ store: Store, refusing refused: Int = 0) throws -> (outcome: Checkpointer.Outcome?, writes: Int) {
         let file = try #require(store.connection.databaseFile)
         let front = Counter(before: file, (0, refused)) { methods in
-            methods.xShmLock = { file, number, count, action in
-                Counter(of: file).steppingAside(file) { $0.pointee.xShmLock(file, number, count, action) }
-            }
             methods.xWrite = { file, bytes, size, offset in
                 let front = Counter(of: file)
                 front.state.writes += 1
@@ -36,7 +33,7 @@ import Testing
         return try file.integer("SELECT count(*) FROM t WHERE (SELECT * FROM pragma_integrity_check) = 'ok'")
     }
 
-    @Test("checkpoint: whichever write fails, nothing counts as moved; a hundred pages take few writes", arguments: [false, true])
+    @Test("checkpoint: whichever write fails, no frame counts as backfilled", arguments: [false, true])
     func failures(shrinks: Bool) throws {
         let folder = try DatabaseFolder()
         let store = try folder.makeStore()
@@ -50,7 +47,7 @@ import Testing
             #expect(LogIndex(store.connection)?.moved == 0)
             refused += 1
         }
-        #expect((5...15).contains(refused))
+        #expect(refused > 80)
         #expect(try rowsInFile(folder) == (shrinks ? 80 : 100))
     }
 
@@ -67,25 +64,7 @@ import Testing
         #expect(checkpointer.log != log)
     }
 
-    @Test("checkpoint: the last page is not waited for when a commit has replaced it meanwhile")
-    func overtaken() throws {
-        let folder = try DatabaseFolder()
-        let store = try folder.makeStore()
-        try store.run("INSERT INTO t \(Self.rows)")
-        let reader = try store.makeReader()
-        let cursor = try reader.prepare(Statement("SELECT id FROM t"))
-        _ = try cursor.next()
-        let code = store.connection.joiningMoves {
-            #expect((try? store.connection.execute("UPDATE t SET v = randomblob(3000) WHERE id = 100")) != nil)
-            return sqlite3_wal_checkpoint_v2(store.connection.handle, nil, SQLITE_CHECKPOINT_PASSIVE, nil, nil)
-        }
-        #expect(code == SQLITE_OK)
-        cursor.finish()
-        _ = try store.moveLog()
-        #expect(try rowsInFile(folder) == 100)
-    }
-
-    @Test("checkpoint: one that a reader cuts short writes each page at once")
+    @Test("checkpoint: one that a reader cuts short is finished by the next")
     func heldBack() throws {
         let folder = try DatabaseFolder()
         let store = try folder.makeStore()
@@ -100,4 +79,39 @@ import Testing
         #expect(try checkpoint(store).outcome?.waitingPages == 0)
         #expect(try rowsInFile(folder) == 101)
     }
+
+    @Test("checkpoint: readers and the writer keep their snapshots when another process checkpoints (seed)", arguments: 1...3)
+    func besideCheckpoints(seed: Int) throws {
+        let files = try DatabaseFolder()
+        let store = try files.makeStore()
+        try store.run("INSERT INTO t VALUES (1, 0)")
+        var random = Random(seed: UInt64(seed))
+        let readers = try (0..<5).map { _ in try Plain(files.path) }
+        let mover = try Plain(files.path)
+        #expect(mover.run("SELECT count(*) FROM t") == "1\n")
+        var seen = [Int?](repeating: nil, count: readers.count)
+        for count in 1...150 {
+            let place = random.below(readers.count)
+            if let before = seen[place] {
+                #expect(readers[place].run("SELECT count(*), max(id), (SELECT v FROM t WHERE id = 1) + 1 FROM t") == line(before))
+                _ = readers[place].run("COMMIT")
+                seen[place] = nil
+            } else if count % 50 < 25 {
+                _ = readers[place].run("BEGIN")
+                #expect(readers[place].run("SELECT id FROM t ORDER BY id DESC LIMIT 1") == "\(count)\n")
+                seen[place] = count
+            }
+            // Whatever is read then comes from the files.
+            sqlite3_db_release_memory(store.connection.handle)
+            let statements = ["INSERT INTO t SELECT max(id) + 1, zeroblob(900) FROM t", "UPDATE t SET v = v + 1 WHERE id = 1"]
+            _ = try store.transact(statements.map { Statement($0) }) {
+                if random.below(8) == 0 { _ = mover.run("PRAGMA wal_checkpoint") }
+            }
+            if random.below(8) == 0 { _ = mover.run("PRAGMA wal_checkpoint") }
+        }
+        #expect(mover.run("SELECT count(*), max(id), (SELECT v FROM t WHERE id = 1) + 1 FROM t") == line(151))
+        try store.expectSound()
+    }
+
+    private func line(_ count: Int) -> String { "\(count)|\(count)|\(count)\n" }
 }

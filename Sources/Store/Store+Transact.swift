@@ -103,7 +103,7 @@ extension Store {
             context.updates = prepared.updates
             if let insert = prepared.keylessInsert, insert.needsKeys(statement.parameters) {
                 let twin = try twin(of: insert, statement.sql)
-                twin.dateCalls = prepared.dateCalls
+                twin.rewrittenCalls = prepared.rewrittenCalls
                 // What is bound belongs to the statement, which lives until the parameters are cleared.
                 defer { twin.clear() }
                 return try run(twin, statement, &returned)

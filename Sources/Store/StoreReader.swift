@@ -77,7 +77,7 @@ public final class StoreReader {
             connection.close()
             throw error
         }
-        connection.indexAlarm = indexAlarm
+        connection.corruptionDiagnoser = indexAlarm
         authorizer.install(connection.handle)
         connection.boundValues(true)
     }

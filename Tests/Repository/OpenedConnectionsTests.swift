@@ -4,7 +4,7 @@
 import Testing
 
 enum OpenedConnections {
-    static let place = "Sources/Store/Connection/Connection.swift"
+    static let place = "Sources/SQLite/Connection/Connection.swift"
 
     static func calls(in file: RepositoryFile) -> [Violation] {
         guard file.text[...].has("sqlite3_open") else { return [] }

@@ -7,7 +7,7 @@ import Testing
 enum RoomTable {
     /// What the table calls the module maps of the system's libraries.
     static let libraries = [
-        "CSQLite": "SQLite", "CNgtcp2": "ngtcp2", "CGnuTLS": "GnuTLS", "CNghttp2": "nghttp2", "CZstd": "zstd", "CLinux": "Linux",
+        "CSQLite": "libsqlite3", "CNgtcp2": "ngtcp2", "CGnuTLS": "GnuTLS", "CNghttp2": "nghttp2", "CZstd": "zstd", "CLinux": "Linux",
     ]
 
     /// By room, what its modules may use outside of it, as the table names it.
@@ -87,10 +87,10 @@ enum RoomTable {
     @Test(
         "table of modules: a row that says something else is reported, and one that is missing",
         arguments: [
-            ("| `Sources/Sim` | HouseSim | time | House, SQLite |", []), ("| `Sources/Sim` | HouseSim | time | SQLite, House |", []),
-            ("| `Sources/Sim` | HouseSim | time | House |", [2]), ("| `Sources/Sim` | HouseSim | time | House, SQLite, house |", [2]),
-            ("| `Sources/Sim` | HouseSin | time | House, SQLite |", [2]), ("| `Sources/Sim` | HouseSim | House, SQLite |", [2, 1]),
-            ("| `Sources/Attic` | HouseSim | time | House, SQLite |", [2, 1]), ("", [1]),
+            ("| `Sources/Sim` | HouseSim | time | House, libsqlite3 |", []), ("| `Sources/Sim` | HouseSim | time | libsqlite3, House |", []),
+            ("| `Sources/Sim` | HouseSim | time | House |", [2]), ("| `Sources/Sim` | HouseSim | time | House, libsqlite3, house |", [2]),
+            ("| `Sources/Sim` | HouseSin | time | House, libsqlite3 |", [2]), ("| `Sources/Sim` | HouseSim | House, libsqlite3 |", [2, 1]),
+            ("| `Sources/Attic` | HouseSim | time | House, libsqlite3 |", [2, 1]), ("", [1]),
         ] as [(String, [Int])])
     func rows(row: String, lines: [Int]) {
         let text = "| `Sources/House` | House | walls | nothing |\n\(row)\n| `Sources/house` | house | the door | Sim |\n"

@@ -3,6 +3,7 @@ import PatinaProtocol
 import RandomCases
 import Testing
 
+@testable import PatinaSQLite
 @testable import PatinaStore
 
 /// Budgets need a process of their own: `scripts/e2e/hostile_sql.py` tests them.

@@ -2,6 +2,7 @@ import CSQLite
 import PatinaProtocol
 import Testing
 
+@testable import PatinaSQLite
 @testable import PatinaStore
 
 /// The answers themselves are compared with those of a newer SQLite in `scripts/e2e/newer_sql.py`.

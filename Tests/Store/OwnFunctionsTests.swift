@@ -2,6 +2,7 @@ import CSQLite
 import PatinaProtocol
 import Testing
 
+@testable import PatinaSQLite
 @testable import PatinaStore
 
 @Suite("Functions in the place of SQLite's")

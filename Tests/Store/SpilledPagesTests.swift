@@ -6,6 +6,7 @@ import PatinaProtocol
 import PatinaSimDisk
 import Testing
 
+@testable import PatinaSQLite
 @testable import PatinaStore
 
 @Suite("Spilled pages")

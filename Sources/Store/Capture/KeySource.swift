@@ -8,7 +8,7 @@ import PatinaProtocol
 /// taken, and counting goes on somewhere else.
 final class KeySource {
     /// The SQL function that gives the next key of the table with an id.
-    static let function = "__patina_new_key"
+    static let function = HelperFunctions.newKeyFunction
     /// Smaller ones are those that people and programs choose.
     private static let smallest: Int64 = 1 << 32
     private static let end: Int64 = 1 << 53

@@ -88,3 +88,32 @@ final class KeylessInsert {
         return rest.count == 1 && [.string, .number, .blob].contains(rest.first?.kind)
     }
 }
+
+/// What change capture knows about a client's compiled statement. It is the statement's `attachment`.
+private final class CaptureAnalysis {
+    @exclusivity(unchecked) var updates: UpdatedColumns?
+    @exclusivity(unchecked) var keylessInsert: KeylessInsert?
+}
+
+extension PreparedStatement {
+    /// The columns that the statement may change; nil until it has been examined.
+    var updates: UpdatedColumns? {
+        get { analysis?.updates }
+        set { attachedAnalysis().updates = newValue }
+    }
+
+    /// Set for an INSERT that may leave keys to the database.
+    var keylessInsert: KeylessInsert? {
+        get { analysis?.keylessInsert }
+        set { attachedAnalysis().keylessInsert = newValue }
+    }
+
+    /// The store attaches nothing else, and a checked cast would slow down every statement.
+    private var analysis: CaptureAnalysis? { attachment.map { unsafeDowncast($0, to: CaptureAnalysis.self) } }
+
+    private func attachedAnalysis() -> CaptureAnalysis {
+        let attached = analysis ?? CaptureAnalysis()
+        attachment = attached
+        return attached
+    }
+}

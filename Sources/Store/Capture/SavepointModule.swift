@@ -6,7 +6,7 @@ import CSQLite
 /// statements included. The table takes part in a transaction once something is deleted from it; see `enlist`.
 enum SavepointModule {
     static let name = "__patina_savepoints"
-    static let enlist = "DELETE FROM __patina_savepoints"
+    static let enlist = FrequentStatement.enlist.sql
 
     private typealias Handle = UnsafeMutablePointer<sqlite3_vtab>?
 

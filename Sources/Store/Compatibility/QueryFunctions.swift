@@ -7,20 +7,20 @@ enum QueryFunctions {
     static func install(on connection: Connection) throws(StoreError) {
         let context = Unmanaged.passUnretained(connection).toOpaque()
         try add("crsql_site_id", 0, SQLITE_UTF8, context, to: connection) { call, _, _ in
-            QueryFunctions.answer(call) { (connection) throws(StoreError) in
+            Connection.answer(call) { (connection) throws(StoreError) in
                 let own = try connection.statement(SelectedTable.ownActor)
                 defer { own.reset() }
                 return try own.step() ? own.value(0) : .null
             }
         }
         try add("crsql_db_version", 0, SQLITE_UTF8, context, to: connection) { call, _, _ in
-            QueryFunctions.answer(call) { (connection) throws(StoreError) in
+            Connection.answer(call) { (connection) throws(StoreError) in
                 let site = Int(try Bookkeeping.readMeta(connection, "site") ?? 0)
                 return .integer(Int64(clamping: try Bookkeeping.readHighestComplete(connection, site: site)))
             }
         }
         try add("corro_json_contains", 2, SQLITE_UTF8 | SQLITE_DETERMINISTIC, context, to: connection) { call, _, arguments in
-            QueryFunctions.answer(call) { (_) throws(StoreError) in
+            Connection.answer(call) { (_) throws(StoreError) in
                 let counted = CountedJSON()
                 guard let selector = try QueryFunctions.json(arguments?[0], "selector", counted),
                     let object = try QueryFunctions.json(arguments?[1], "object", counted)
@@ -33,24 +33,6 @@ enum QueryFunctions {
         }
     }
 
-    /// In cr-sqlite the first one also uses the number up; here only a transaction that changes something does.
-    static let nextVersionFunctions = ["crsql_next_db_version", "crsql_peek_next_db_version"]
-
-    /// Does nothing but for the connection that writes. False when there is no memory.
-    static func installNextVersion(on connection: Connection) -> Bool {
-        guard connection.nextVersion != nil else { return true }
-        let body: Function = { call, _, _ in
-            QueryFunctions.answer(call) { (connection) throws(StoreError) in
-                guard let next = connection.nextVersion else { return .null }
-                return .integer(Int64(clamping: try next()))
-            }
-        }
-        let context = Unmanaged.passUnretained(connection).toOpaque()
-        return nextVersionFunctions.allSatisfy {
-            sqlite3_create_function_v2(connection.handle, $0, 0, SQLITE_UTF8, context, body, nil, nil, nil) == SQLITE_OK
-        }
-    }
-
     private typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
 
     private static func add(
@@ -58,18 +40,6 @@ enum QueryFunctions {
     ) throws(StoreError) {
         let code = sqlite3_create_function_v2(connection.handle, name, count, flags, context, body, nil, nil, nil)
         guard code == SQLITE_OK else { throw .sqlite(code: code, message: "the function \(name) cannot be defined", sql: nil) }
-    }
-
-    /// Gives SQLite what a function comes to, or why it fails.
-    private static func answer(_ call: OpaquePointer?, _ body: (Connection) throws(StoreError) -> Value) {
-        guard let context = sqlite3_user_data(call) else { return }
-        do throws(StoreError) {
-            try body(Unmanaged<Connection>.fromOpaque(context).takeUnretainedValue()).giveResult(to: call)
-        } catch {
-            if error.isOutOfMemory { return sqlite3_result_error_nomem(call) }
-            sqlite3_result_error(call, error.description, -1)
-            if case .interrupted = error { sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
-        }
     }
 
     /// An argument of `corro_json_contains`; nil for NULL.

@@ -256,15 +256,5 @@ extension Store {
 }
 
 extension StoreError {
-    /// SQLITE_CORRUPT_INDEX, a macro that Swift does not see.
-    static let corruptIndexCode = SQLITE_CORRUPT | 3 << 8
-
-    static func corruptIndex(in database: String, sql: String?) -> StoreError {
-        .sqlite(code: corruptIndexCode, message: "\(database): an index does not match its table", sql: sql)
-    }
-
-    /// True when an index lacks the entry of a row, or has one without a row. The tables are intact, so a rebuild fixes it.
-    var isCorruptIndex: Bool { if case .sqlite(Self.corruptIndexCode, _, _) = self { true } else { false } }
-
     fileprivate var isLackOfRoom: Bool { isOutOfSpace || isOutOfMemory }
 }

@@ -213,7 +213,7 @@ package final class EvaluationConnection {
         }
         return Query(
             text: numbered(statement.sql, prepared), parameters: parameters,
-            expanded: DateCalls.name(String(cString: expanded), prepared.dateCalls), columns: prepared.columnNames)
+            expanded: RewrittenCall.restore(String(cString: expanded), prepared.rewrittenCalls), columns: prepared.columnNames)
     }
 
     /// Compiles a followed query, or a part of it, as `examine` does.
@@ -298,7 +298,7 @@ extension ReaderSource {
     /// - Parameter sortsOnDisk: for queries that may take long.
     package func makeEvaluation(sortsOnDisk: Bool = false) throws(StoreError) -> EvaluationConnection {
         let made = try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk)
-        made.connection.indexAlarm = indexAlarm
+        made.connection.corruptionDiagnoser = indexAlarm
         return made
     }
 }

@@ -184,9 +184,6 @@ extension Connection {
         return Int64(clamping: room.f_bavail) * Int64(clamping: room.f_frsize) >= Int64(index.pages) * index.pageBytes - bytes
     }
 
-    /// Closing the connection does not move the log into the database.
-    func leaveLog() { _ = patina_sqlite3_db_config_flag(handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1) }
-
     private func checkpoint() throws(StoreError) -> Checkpointer.Outcome {
         var (log, moved): (Int32, Int32) = (-1, -1)
         let code = sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &log, &moved)

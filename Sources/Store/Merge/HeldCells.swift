@@ -173,15 +173,6 @@ struct HeldCells {
 }
 
 extension Value {
-    /// The bytes of a text or blob; eight for a number.
-    var contentBytes: Int {
-        switch self {
-        case .null: 0
-        case .integer, .real: 8
-        case .text(let content), .blob(let content): content.count
-        }
-    }
-
     /// Equal in type and in bits; `==` takes 0.0 for -0.0.
     func isIdentical(to other: Value) -> Bool {
         if case .real(let number) = self, case .real(let otherNumber) = other { return number.bitPattern == otherNumber.bitPattern }

@@ -87,6 +87,6 @@ extension Store {
             try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
         }
         // The schema may have asked for the others.
-        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
+        if connection.hasNewerFunctions { _ = NextVersionFunctions.install(on: connection) }
     }
 }

@@ -1,0 +1,57 @@
+import Glibc
+
+/// The functions that exist only for SQL that Patina has rewritten. Clients may not call them.
+///
+/// SQLite's authorizer sees only the rewritten text, so the client's own text is checked here first. Stored schemas keep their calls.
+package enum HelperFunctions {
+    /// Those that `DateCalls` and `NewerCalls` write.
+    static let ofRewrittenCalls: Set<String> = [
+        DateCalls.formatFunction, DateCalls.modifierFunction, DateCalls.resultFunction, CalendarFunctions.floorFunction,
+        CalendarFunctions.partFunction, NewerFunctions.textFunction, NewerFunctions.validFunction,
+    ]
+
+    /// The function that the store adds to an INSERT to generate a missing primary key.
+    package static let newKeyFunction = "__patina_new_key"
+
+    /// Why a client's statement is refused; nil when it names none of them.
+    package static func refusal(of sql: String) -> String? {
+        let mayCall = sql.utf8.withContiguousStorageIfAvailable { mentionsPatina(UnsafeRawBufferPointer($0)) } ?? true
+        return mayCall ? refusal(of: Array(sql.utf8)) : nil
+    }
+
+    /// The same for a statement of a schema file.
+    package static func refusal(of text: [UInt8]) -> String? {
+        guard text.withUnsafeBytes({ mentionsPatina($0) }) else { return nil }
+        var scanner = SQLScanner(text)
+        // Also without a parenthesis behind the name: a rewritten `if(…)` would supply one.
+        while let token = scanner.next() {
+            guard token.kind == .word || token.kind == .quotedName else { continue }
+            let name = folded(scanner.name(of: token))
+            guard ofRewrittenCalls.contains(name) || name == newKeyFunction else { continue }
+            return "the function \(name)() is not allowed: it is internal to Patina. "
+                + "Call SQLite's functions instead, as in json_valid(x, flags) or date(x, '+1 month', 'floor')"
+        }
+        return nil
+    }
+
+    /// Whether the text has `patina_` in any letter case, as all of these names do. It saves nearly every statement the scan.
+    private static func mentionsPatina(_ text: UnsafeRawBufferPointer) -> Bool {
+        guard let start = text.baseAddress else { return false }
+        var place = 6
+        while place < text.count, let found = memchr(start + place, Int32(UInt8(ascii: "_")), text.count - place) {
+            if strncasecmp((found - 6).assumingMemoryBound(to: CChar.self), "patina", 6) == 0 { return true }
+            place = UnsafeRawPointer(found) - start + 1
+        }
+        return false
+    }
+}
+
+extension AllowedSQL {
+    /// Why a client may not call the function; nil when it may. SQLite gives the name in small letters.
+    ///
+    /// SQLite compiles the rewritten text, so `HelperFunctions` pass here. They are refused in the text that the client wrote.
+    package static func refusal(of function: UnsafePointer<CChar>) -> String? {
+        let name = String(cString: function)
+        return functions.contains(name) || HelperFunctions.ofRewrittenCalls.contains(name) ? nil : refusalText(name)
+    }
+}

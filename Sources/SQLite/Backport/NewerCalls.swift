@@ -1,0 +1,225 @@
+import CSQLite
+
+/// The calls in a text that no function of ours can answer for an older SQLite, written so that it understands them.
+///
+/// - `if` and `iif` become CASE, which evaluates no more than it needs.
+/// - `timediff` has SQLite read its times: only SQLite knows the present one of a statement, and where that may be read.
+/// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become others.
+/// - `json_each` and `json_tree`, which are tables and take values as they come, get JSONB as text.
+package struct NewerCalls {
+    /// The text to compile.
+    package private(set) var text: [UInt8] = []
+    package private(set) var changes: [RewrittenCall] = []
+
+    /// Parentheses within each other up to which a text is looked at. The parser of an older SQLite takes no more.
+    static let depthLimit = 100
+
+    private struct Call {
+        var function: String
+        /// Where its name begins, in the client's text and in the new one.
+        var (source, start): (Int, Int)
+        /// Where its arguments begin in the new text.
+        var arguments: [Int]
+    }
+
+    private let source: [UInt8]
+    private let isSchema: Bool
+    private let version: Int32
+
+    /// What to compile in the place of a text, with `DateCalls` too; nil when it is good as it is. Throws for what cannot be had.
+    ///
+    /// - Parameter isSchema: for a CREATE TABLE or CREATE INDEX, of which as little is changed as can be: other programs read it.
+    package static func fit(_ sql: [UInt8], isSchema: Bool = false) throws(StoreError) -> (text: [UInt8], changes: [RewrittenCall])? {
+        let newer = try NewerCalls(sql, isSchema: isSchema)
+        guard let dates = try DateCalls(newer?.text ?? sql, isSchema: isSchema) else { return newer.map { ($0.text, $0.changes) } }
+        return (dates.text, dates.changes + (newer?.changes ?? []))
+    }
+
+    /// Nil when the text is good as it is.
+    ///
+    /// - Parameter version: SQLite's, as it numbers them.
+    package init?(_ sql: [UInt8], isSchema: Bool = false, version: Int32 = sqlite3_libversion_number()) throws(StoreError) {
+        guard version < 3_049_000, sql.withUnsafeBytes({ DateCalls.mayCall($0) }) else { return nil }
+        (source, self.isSchema, self.version) = (sql, isSchema, version)
+        guard try change(), !changes.isEmpty else { return nil }
+    }
+
+    /// False when the parentheses are too deep.
+    private mutating func change() throws(StoreError) -> Bool {
+        var scanner = SQLScanner(source)
+        // Nil for parentheses that are no call of these.
+        var open: [Call?] = []
+        var (copied, calls, isChanged) = (0, 0, false)
+        var before: SQLScanner.Token?
+        var last: SQLScanner.Token?
+        while let token = scanner.next() {
+            defer { (before, last) = (last, token) }
+            guard case .symbol(let symbol) = token.kind else { continue }
+            if symbol.equals("(") {
+                guard open.count < Self.depthLimit else { return false }
+                guard let last, let function = function(named: last, behind: before, scanner) else {
+                    open.append(nil)
+                    continue
+                }
+                let start = text.count + last.range.lowerBound - copied
+                copy(upTo: token.range.upperBound, &copied)
+                open.append(Call(function: function, source: last.range.lowerBound, start: start, arguments: [text.count]))
+                calls += 1
+            } else if symbol.equals(","), (open.last ?? nil) != nil {
+                copy(upTo: token.range.upperBound, &copied)
+                open[open.count - 1]?.arguments.append(text.count)
+            } else if symbol.equals(")"), let call = open.popLast() ?? nil {
+                copy(upTo: token.range.upperBound, &copied)
+                calls -= 1
+                let ends = call.arguments.dropFirst() + [text.count]
+                if !DateCalls.isList(behind: scanner), let new = try rewritten(call, zip(call.arguments, ends).map { text[$0..<$1 - 1] }) {
+                    text.replaceSubrange(call.start..., with: new)
+                    isChanged = true
+                }
+                guard calls == 0, isChanged else { continue }
+                note(call, end: token.range.upperBound)
+                isChanged = false
+            }
+        }
+        if !changes.isEmpty { text += source[copied...] }
+        return true
+    }
+
+    private mutating func copy(upTo end: Int, _ copied: inout Int) {
+        text += source[copied..<end]
+        copied = end
+    }
+
+    private static let functions = DateCalls.functions.union(["if", "iif", "timediff", "json_each", "json_tree", "json_valid"])
+
+    private func function(named name: SQLScanner.Token, behind before: SQLScanner.Token?, _ scanner: SQLScanner) -> String? {
+        guard name.kind == .word || name.kind == .quotedName, case let function = folded(scanner.name(of: name)),
+            Self.functions.contains(function)
+        else { return nil }
+        guard let word = before.map({ scanner.text(of: $0) }) else { return function }
+        return DateCalls.namesTable(word, isSchema: isSchema) && !(word == "." && function.hasPrefix("json_")) ? nil : function
+    }
+
+    /// Remembers an outermost call that is another one now.
+    private mutating func note(_ call: Call, end: Int) {
+        let old = String(decoding: source[call.source..<end], as: UTF8.self)
+        // A long INSERT has the same in each row.
+        let isKnown = changes.last?.old == old
+        // Tells it from an equal call that the client wrote.
+        if !isSchema { text.insert(contentsOf: Array("/*n\(changes.count - (isKnown ? 1 : 0))*/".utf8), at: text.count - 1) }
+        if !isKnown { changes.append(RewrittenCall(new: String(decoding: text[call.start...], as: UTF8.self), old: old)) }
+    }
+
+    // MARK: Calls
+
+    /// What stands in the place of a call; nil when it stays. Arguments keep their order, as parameters without a number need it.
+    private func rewritten(_ call: Call, _ given: [ArraySlice<UInt8>]) throws(StoreError) -> [UInt8]? {
+        var arguments = given.map { String(decoding: $0, as: UTF8.self) }
+        var function = call.function
+        switch function {
+        case "if", "iif":
+            let isKnown = arguments.count == 3 && function == "iif" || arguments.count <= 3 && version >= 3_048_000
+            guard arguments.count >= 2, !isKnown else { return nil }
+            let branches = stride(from: 1, to: arguments.count, by: 2).map { "WHEN (\(arguments[$0 - 1])) THEN (\(arguments[$0])) " }
+            let otherwise = arguments.count % 2 == 1 ? "ELSE (\(arguments[arguments.count - 1])) " : ""
+            return Array("(CASE \(branches.joined())\(otherwise)END)".utf8)
+        case "timediff":
+            guard version < 3_043_000, arguments.count == 2 else { return nil }
+            let asksClock = arguments.contains { text in
+                SQLScanner.words(of: Array(text.utf8)).contains { ["'now'", "'subsec'", "'subsecond'"].contains(folded($0)) }
+            }
+            if isSchema, !asksClock { return nil }
+            arguments = arguments.map { "julianday(\($0))" }
+        case "json_valid":
+            guard version < 3_045_000, isSchema, arguments.count == 2 else { return nil }
+            function = NewerFunctions.validFunction
+        case "json_each", "json_tree":
+            guard version < 3_045_000, Self.literal(arguments[0]) == nil else { return nil }
+            arguments[0] = "\(NewerFunctions.textFunction)(\(arguments[0]))"
+        default:
+            let format = function == "strftime" ? 1 : 0
+            guard version < 3_046_000, arguments.count > format + 1, let fitted = try fit(time: Array(arguments[format...])) else {
+                return nil
+            }
+            arguments.replaceSubrange(format..., with: fitted)
+        }
+        return Array("\(function)(\(arguments.joined(separator: ",")))".utf8)
+    }
+
+    /// The text of an argument that is nothing but one in quotes.
+    private static func literal(_ argument: String) -> String? {
+        var scanner = SQLScanner(Array(argument.utf8))
+        guard let token = scanner.next(), token.kind == .string, scanner.next() == nil else { return nil }
+        return scanner.name(of: token)
+    }
+
+    // MARK: Modifiers
+
+    /// A time and its modifiers; nil when SQLite knows them all, or nobody does.
+    private func fit(time arguments: [String]) throws(StoreError) -> [String]? {
+        let modifiers = arguments.dropFirst().map { Self.literal($0).map(folded) }
+        var result = [arguments[0]]
+        var (isChanged, floors) = (false, 0)
+        for (place, modifier) in modifiers.enumerated() {
+            guard let modifier else {
+                let parts = try parts(ofDifference: arguments[place + 1])
+                result += parts ?? [arguments[place + 1]]
+                isChanged = isChanged || parts != nil
+                continue
+            }
+            let shift = CalendarShift(modifier)
+            if modifier == "floor" {
+                // Which days it takes back only a shift right before it tells, or the time itself.
+                if place == 0 {
+                    result = try floored(result, months: 0, &floors)
+                } else if modifiers[place - 1].map(CalendarShift.settlesDay) != true {
+                    throw refuse("the date modifier 'floor' behind this one")
+                }
+            } else if modifier == "ceiling" {
+                // It is what SQLite does by itself.
+                result.append("'+0 days'")
+            } else if let shift, modifiers.dropFirst(place + 1).first == "floor" {
+                result = try floored(result, months: shift.months, &floors) + shift.rest.map(quotedText)
+            } else if let shift, !shift.rest.isEmpty, version < 3_043_000 {
+                result += (["\(shift.months) months"] + shift.rest).map(quotedText)
+            } else {
+                result.append(arguments[place + 1])
+                continue
+            }
+            isChanged = true
+        }
+        return isChanged ? result : nil
+    }
+
+    /// Bytes of a call of `timediff` that is written three times.
+    private static let longestDifference = 2_000
+
+    /// The three modifiers that stand for a call of `timediff`; nil for other arguments, and where SQLite takes it as it is.
+    private func parts(ofDifference argument: String) throws(StoreError) -> [String]? {
+        var scanner = SQLScanner(Array(argument.utf8))
+        guard version < 3_043_000, let name = scanner.next(), folded(scanner.name(of: name)) == "timediff",
+            scanner.next()?.kind == .symbol(UInt8(ascii: "("))
+        else { return nil }
+        guard argument.utf8.count <= Self.longestDifference else { throw refuse("so long a call of timediff() as a date modifier") }
+        while let token = scanner.next() {
+            guard token.kind == .parameter, token.range.count == 1 else { continue }
+            throw refuse("timediff() of a parameter without a number as a date modifier", advice: "number the parameters, ?1 and ?2")
+        }
+        return (0..<3).map { "\(CalendarFunctions.partFunction)(\(argument), \($0))" }
+    }
+
+    private func floored(_ arguments: [String], months: Int, _ floors: inout Int) throws(StoreError) -> [String] {
+        floors += 1
+        guard floors <= 8 else { throw refuse("the date modifier 'floor' more than 8 times in a call") }
+        // What asks for fractions is for the call outside. A time that is written out may be no day of the calendar, and stays as it is.
+        let showsFractions = arguments.contains { Self.literal($0).map(DateModifiers.isFraction) == true }
+        let time = "strftime('%Y-%m-%d %H:%M:%f',\(arguments.joined(separator: ",")))"
+        return ["\(CalendarFunctions.floorFunction)(\(time), \(months))", "'+0 days'"] + (showsFractions ? ["'subsec'"] : [])
+    }
+
+    private func refuse(_ what: String, advice: String = "write the modifiers out, as in date(day, '+1 month', 'floor')") -> StoreError {
+        .statementRefused(
+            message: "SQLite \(DateModifiers(version: version).versionText) does not know \(what): \(advice)",
+            sql: String(decoding: source, as: UTF8.self))
+    }
+}

@@ -1,0 +1,190 @@
+import CSQLite
+
+/// The functions that Corrosion's SQLite has, for a system whose SQLite is older.
+///
+/// They have their own names, so a schema that calls them is that of a newer SQLite, too. A connection gets them when SQLite first misses
+/// one: who calls none pays nothing.
+package enum NewerFunctions {
+    typealias Body = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
+
+    /// `json_valid` with flags, as schemas have it: to an older SQLite a file is malformed in which one of its functions has other
+    /// arguments, and a function that it does not know is in the way only where it is needed.
+    static let validFunction = "patina_json_valid"
+    /// `JSONBFunctions.decode`
+    static let textFunction = "patina_json_text"
+
+    private static let flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS
+    /// Of functions that ask whether arguments are JSON, and say so of results; SQLites before 3.45 pass the last flag over.
+    static let jsonFlags = flags | SQLITE_SUBTYPE | 0x100_0000
+
+    private struct Scalar {
+        let name: String
+        let counts: [Int32]
+        /// The SQLite that has it, as it numbers its versions. What none has may stand in a schema, and is there with all.
+        let since: Int32
+        let body: @Sendable (OpaquePointer?, SQLArguments) throws(CallFailure) -> Void
+
+        init(
+            _ name: String, _ counts: [Int32], since: Int32 = .max,
+            _ body: @escaping @Sendable (OpaquePointer?, SQLArguments) throws(CallFailure) -> Void
+        ) { (self.name, self.counts, self.since, self.body) = (name, counts, since, body) }
+    }
+
+    private static let scalars: [Scalar] =
+        [
+            Scalar("unhex", [1, 2], since: 3_041_000, TextFunctions.unhex),
+            Scalar("octet_length", [1], since: 3_043_000) { TextFunctions.octetLength($0, $1) },
+            Scalar("concat", [-1], since: 3_044_000) { (call, values) throws(CallFailure) in
+                try TextFunctions.concatenate(call, values, isSeparated: false)
+            },
+            Scalar("concat_ws", [-1], since: 3_044_000) { (call, values) throws(CallFailure) in
+                try TextFunctions.concatenate(call, values, isSeparated: true)
+            },
+            Scalar("if", [-1], since: 3_048_000, TextFunctions.choose),
+            // With any count it would stand in for SQLite's own with three.
+            Scalar("iif", [2], since: 3_048_000, TextFunctions.choose),
+            Scalar("iif", Array(4...9), since: 3_049_000, TextFunctions.choose),
+            Scalar("unistr", [1], since: 3_050_000, TextFunctions.unescape),
+            Scalar("unistr_quote", [1], since: 3_050_000, TextFunctions.quote),
+            Scalar("timediff", [2], since: 3_043_000, CalendarFunctions.difference),
+            Scalar(CalendarFunctions.floorFunction, [2], CalendarFunctions.floor),
+            Scalar(CalendarFunctions.partFunction, [2], CalendarFunctions.part),
+            Scalar("json_error_position", [1], since: 3_042_000) { (call, values) throws(CallFailure) in
+                try JSONBFunctions.findFault(call, values[0])
+            },
+            Scalar("json_valid", [2], since: 3_045_000, JSONBFunctions.validate), Scalar(validFunction, [2], JSONBFunctions.validate),
+            Scalar("json_pretty", [1, 2], since: 3_046_000, JSONBFunctions.indent),
+            Scalar("jsonb", [1], since: 3_045_000) { (call, values) throws(CallFailure) in try JSONBFunctions.encode(call, values[0]) },
+            Scalar(textFunction, [1]) { (call, values) throws(CallFailure) in try JSONBFunctions.decode(call, values[0]) },
+        ] + [.array, .extract, .insert, .object, .patch, .remove, .replace, .set].map(encoding)
+
+    /// `jsonb_set` for `json_set`.
+    private static func encoding(_ function: JSONBFunctions.Function) -> Scalar {
+        Scalar("jsonb" + function.rawValue.dropFirst(4), [function == .patch ? 2 : -1], since: 3_045_000) {
+            (call, values) throws(CallFailure) in try JSONBFunctions.answer(call, values, as: function, encodes: true)
+        }
+    }
+
+    /// Those that make one value of many rows.
+    package static let aggregates = ["string_agg", "jsonb_group_array", "jsonb_group_object"]
+
+    /// Whether SQLite says that it misses a function, in a statement or in the schema.
+    static func isMissing(_ message: String) -> Bool {
+        // Other errors may quote what a client wrote.
+        let isOfSchema = message.hasPrefix("malformed database schema") || message.hasPrefix("error in ")
+        return ["no such function: ", "unknown function: ", "wrong number of arguments to function "].contains {
+            isOfSchema ? message.contains($0) : message.hasPrefix($0)
+        }
+    }
+
+    /// Replaces the `concat_ws` of SQLite 3.44 to 3.50.1, which leaves out empty texts. False when there is no memory.
+    static func correctConcatenation(on database: OpaquePointer) -> Bool {
+        guard (3_044_000..<3_050_002).contains(sqlite3_libversion_number()) else { return true }
+        let body: Body = { call, count, arguments in
+            CallFailure.reporting(to: call) { () throws(CallFailure) in
+                try TextFunctions.concatenate(call, SQLArguments(start: arguments, count: Int(count)), isSeparated: true)
+            }
+        }
+        return sqlite3_create_function_v2(database, "concat_ws", -1, flags, nil, body, nil, nil, nil) == SQLITE_OK
+    }
+
+    /// False when there is no memory.
+    package static func install(on database: OpaquePointer) -> Bool {
+        let version = sqlite3_libversion_number()
+        var codes: [Int32] = []
+        for (place, scalar) in scalars.enumerated() where version < scalar.since {
+            let body: Body = { call, count, arguments in
+                let scalar = NewerFunctions.scalars[Int(bitPattern: sqlite3_user_data(call))]
+                CallFailure.reporting(to: call) { () throws(CallFailure) in
+                    if Interrupter.endsStatementOfThread { throw .code(SQLITE_INTERRUPT) }
+                    try scalar.body(call, SQLArguments(start: arguments, count: Int(count)))
+                }
+            }
+            let flags = scalar.name.hasPrefix("jsonb") ? jsonFlags : flags
+            codes += scalar.counts.map {
+                sqlite3_create_function_v2(
+                    database, scalar.name, $0, flags, UnsafeMutableRawPointer(bitPattern: place), body, nil, nil, nil)
+            }
+        }
+        if version < 3_044_000 { codes.append(installJoining(on: database)) }
+        if version < 3_045_000 { codes += ["jsonb_group_array", "jsonb_group_object"].map { installGathering($0, on: database) } }
+        return codes.allSatisfy { $0 == SQLITE_OK }
+    }
+
+    private static func installJoining(on database: OpaquePointer) -> Int32 {
+        sqlite3_create_window_function(
+            database, "string_agg", 2, flags, nil,
+            { call, _, arguments in
+                CallFailure.reporting(to: call) { () throws(CallFailure) in
+                    guard let row = try UnsafeRawBufferPointer.text(of: arguments?[0]) else { return }
+                    try JoinedRows.add(row, separator: try UnsafeRawBufferPointer.text(of: arguments?[1]), to: call)
+                }
+            }, { JoinedRows.give(to: $0, in: nil, isLast: true) }, { JoinedRows.give(to: $0, in: nil, isLast: false) },
+            { call, _, arguments in
+                if sqlite3_value_type(arguments?[0]) == SQLITE_NULL { return }
+                CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
+            }, nil)
+    }
+
+    /// Defines `json_group_array`, `json_group_object`, or one of their forms for JSONB.
+    static func installGathering(_ name: String, on database: OpaquePointer) -> Int32 {
+        let add: Body = { call, count, arguments in
+            CallFailure.reporting(to: call) { () throws(CallFailure) in
+                try JSONBFunctions.gather(call, SQLArguments(start: arguments, count: Int(count)))
+            }
+        }
+        let remove: Body = { call, _, _ in
+            CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
+        }
+        // `JoinedRows` gives JSON as text for a function that has user data.
+        let asText = UnsafeMutableRawPointer(bitPattern: name.hasPrefix("jsonb") ? 0 : 1)
+        if name.hasSuffix("array") {
+            return sqlite3_create_window_function(
+                database, name, 1, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .array, isLast: true) },
+                { JoinedRows.give(to: $0, in: .array, isLast: false) }, remove, nil)
+        }
+        return sqlite3_create_window_function(
+            database, name, 2, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .object, isLast: true) },
+            { JoinedRows.give(to: $0, in: .object, isLast: false) }, remove, nil)
+    }
+}
+
+extension Connection {
+    /// What a statement is told during which SQLite compiled something, and missed a function that is there now.
+    static let lateFunctions = "the schema changed while the statement began: ask again"
+
+    /// Defines `NewerFunctions` and `DateFunctions` now. False when they were there, or cannot be had.
+    @discardableResult
+    package func addNewerFunctions() -> Bool {
+        if hasNewerFunctions { return false }
+        // They stay with the connection, and are no statement's memory.
+        hasNewerFunctions = QueryMemory.forPages {
+            guard (try? DateFunctions.install(on: self)) != nil else { return false }
+            return NewerFunctions.install(on: handle) && NextVersionFunctions.install(on: self)
+        }
+        return hasNewerFunctions
+    }
+
+    /// What went wrong in compiling a text; nil when SQLite missed a function, and it is worth another try.
+    func compileError(_ code: Int32, text: @autoclosure () -> [UInt8], sql: String?) -> StoreError? {
+        let (said, error) = (errorMessage, self.error(code, sql: sql))
+        return NewerFunctions.isMissing(said) && addNewerFunctions() ? nil : NewerSyntax.explained(error, in: text())
+    }
+}
+
+extension PreparedStatement {
+    /// What went wrong in running it. To be asked before it is reset.
+    package func runError(_ code: Int32) -> StoreError {
+        let (message, error) = (connection.errorMessage, connection.error(code, sql: sql))
+        if NewerFunctions.isMissing(message), connection.addNewerFunctions() {
+            return .sqlite(code: SQLITE_SCHEMA, message: Connection.lateFunctions, sql: sql)
+        }
+        guard message == "malformed JSON", let reason = NewerSyntax.refusalOfJSON5(in: self) else { return error }
+        return .sqlite(code: code, message: "\(message): \(reason)", sql: sql)
+    }
+}
+
+extension StoreError {
+    /// `Connection.lateFunctions`
+    package var isOfLateFunctions: Bool { if case .sqlite(SQLITE_SCHEMA, Connection.lateFunctions, _) = self { true } else { false } }
+}

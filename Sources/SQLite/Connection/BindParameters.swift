@@ -1,0 +1,56 @@
+import CSQLite
+import PatinaProtocol
+
+extension Statement {
+    /// Binds the parameters without copying them: this statement has to outlive their use, until the compiled one is cleared.
+    ///
+    /// Each parameter of the statement has to be given, and nothing else may be: SQLite would write NULL for one that is missing.
+    /// - Parameter allowsMissingNames: of a query, which loses nothing. Programs count on NULL there.
+    package func bind(to statement: PreparedStatement, allowsMissingNames: Bool = false) throws(StoreError) {
+        let count = Int(sqlite3_bind_parameter_count(statement.handle))
+        switch parameters {
+        case .none:
+            if count > 0 { throw wrongNumber(got: 0, needed: count, statement) }
+        case .positional(let values):
+            guard values.count == count else { throw wrongNumber(got: values.count, needed: count, statement) }
+            for offset in values.indices { try statement.bindBorrowed(Int32(offset + 1), values[offset]) }
+        case .named(let values):
+            var isBound = [Bool](repeating: false, count: count)
+            for named in values {
+                let index = sqlite3_bind_parameter_index(statement.handle, named.name)
+                guard index > 0 else { throw .parameter(message: "Invalid parameter name: \(named.name)", sql: sql) }
+                try statement.bindBorrowed(index, named.value)
+                isBound[Int(index) - 1] = true
+            }
+            if allowsMissingNames { return }
+            for offset in isBound.indices where !isBound[offset] { try requireNone(offset + 1, statement) }
+        }
+    }
+
+    /// Throws when the statement has a parameter of this number. Numbers may be left out: `?1, ?3`.
+    private func requireNone(_ number: Int, _ statement: PreparedStatement) throws(StoreError) {
+        if let name = Self.name(number, statement) { throw .parameter(message: "parameter \(name) has no value", sql: sql) }
+        let text = Array(sql.utf8)
+        var scanner = SQLScanner(text)
+        var tokens: [SQLScanner.Token] = []
+        while let token = scanner.next() { tokens.append(token) }
+        var numbering = ParameterNumbering(statement, text, tokens)
+        while !numbering.isAtEnd {
+            guard let parameter = numbering.next(), parameter.name == nil, parameter.index == number else { continue }
+            throw .parameter(message: "the parameter ? number \(number) has no value: give it a name, or all by position", sql: sql)
+        }
+    }
+
+    private func wrongNumber(got: Int, needed: Int, _ statement: PreparedStatement) -> StoreError {
+        var message = "Wrong number of parameters passed to query. Got \(got), needed \(needed)"
+        if got < needed, let missing = (got + 1...needed).lazy.compactMap({ Self.name($0, statement) }).first {
+            message += ": \(missing) has no value"
+        }
+        return .parameter(message: message, sql: sql)
+    }
+
+    /// With its sigil; nil for a plain question mark, and for a number that is left out.
+    private static func name(_ number: Int, _ statement: PreparedStatement) -> String? {
+        sqlite3_bind_parameter_name(statement.handle, Int32(clamping: number)).map { String(cString: $0) }
+    }
+}

@@ -1,0 +1,334 @@
+import CSQLite
+import Glibc
+import PatinaProtocol
+
+/// One SQLite connection with its caches of compiled statements. One thread at a time.
+///
+/// Every connection is opened here, and gets `FunctionGuards` unless it is made by `unguarded`.
+@usableFromInline package final class Connection {
+    @usableFromInline package let handle: OpaquePointer
+    /// Tells whether a statement asked for the time; nil where nobody wants to know.
+    package let clockWatch: ClockWatch?
+    /// What errors call the database.
+    package let name: String
+    /// Statements of ours, by text.
+    @exclusivity(unchecked) private var internalStatements: [String: PreparedStatement] = [:]
+    /// Those of every transaction, found without a look at their text.
+    @exclusivity(unchecked) private var transactionStatements: [PreparedStatement?] = Array(
+        repeating: nil, count: TransactionStatement.allCases.count)
+    /// The owner's frequent statements, by the numbers that it gave them.
+    @usableFromInline @exclusivity(unchecked) var numberedStatements: [PreparedStatement?] = []
+    @exclusivity(unchecked) private var userStatements: StatementCache
+    /// Tables get guards against programs that are not us. False where no other program can get at the database.
+    package var makesGuards = true
+    /// Another program has left triggers or statistics, with which a statement may do more, or take another way, than it says.
+    package var isForeignlyShaped = false
+    /// `ExactValues` has made a trigger at some time.
+    package var mayHaveTemporaryTriggers = false
+    /// Tables that get their guards later, all at once; nil: each gets them at once.
+    package var unguarded: [String]?
+    /// It has `NewerFunctions`.
+    package var hasNewerFunctions = false
+    /// The version that the open transaction becomes; nil for connections that run none of clients.
+    package var nextVersion: (() throws(StoreError) -> UInt64)?
+    /// For connections that run the queries of clients. The writer asks it by itself, for their statements only.
+    package var corruptionDiagnoser: (any CorruptionDiagnoser)?
+    package let interrupter: Interrupter
+    private var isClosed = false
+
+    /// The function that the guards of replicated tables call: only our connections define it, so that a plain `sqlite3` that
+    /// tries to write fails while it compiles the statement, with an error that says why.
+    package static let guardFunction = "this_table_is_replicated_and_written_only_through_patina"
+
+    /// Opens the database with SQLite's own functions. `Connection+Opening.swift` describes the parameters and adds the guards.
+    package init(
+        unguarded location: StoreLocation, readOnly: Bool, userStatementLimit: Int, joinsLogWrites: Bool, watchesClock: Bool,
+        hasLookaside: Bool
+    ) throws(StoreError) {
+        SQLiteLibrary.prepare()
+        if case .file(let file) = location, !readOnly { DatabaseFiles.make(file) }
+        var flags = SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE
+        let path: String
+        var vfs: String?
+        switch location {
+        case .file(let file):
+            path = file
+            name = file
+            vfs = joinsLogWrites ? LogWriterVFS.standard?.name : TemporaryFilesVFS.standard?.name
+            if file != ":memory:" { TemporaryFiles.note(database: file) }
+            flags |= readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        case .immutable(let file):
+            path = "file:\(Self.percentEncoded(file))?immutable=1"
+            name = file
+            flags |= SQLITE_OPEN_URI | SQLITE_OPEN_READONLY
+        case .virtual(let virtual, let file):
+            (path, name, vfs) = (file, file, virtual)
+            flags |= readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        case .memory(let memoryName):
+            path = "file:\(Self.percentEncoded(StoreLocation.sharedMemoryName(memoryName)))"
+            name = "memory:\(memoryName)"
+            vfs = "memdb"
+            flags |= SQLITE_OPEN_URI | SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        }
+        clockWatch = watchesClock ? ClockWatch(below: vfs) : nil
+        if let clockWatch { vfs = clockWatch.name }
+        userStatements = StatementCache(limit: userStatementLimit)
+        var opened: OpaquePointer?
+        let code = sqlite3_open_v2(path, &opened, flags, vfs)
+        guard let opened else { throw .sqlite(code: code, message: "\(name): out of memory", sql: nil) }
+        guard code == SQLITE_OK else {
+            let message = String(cString: sqlite3_errmsg(opened))
+            sqlite3_close_v2(opened)
+            throw .sqlite(code: code, message: "\(name): \(message)", sql: nil)
+        }
+        handle = opened
+        interrupter = Interrupter(opened)
+        if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
+    }
+
+    /// SQLite as another program opens it. Input from a client or a peer can crash its functions, so the caller has to check that first.
+    package static func unguarded(_ location: StoreLocation = .file(":memory:")) throws(StoreError) -> Connection {
+        try Connection(unguarded: location, readOnly: false, userStatementLimit: 0, joinsLogWrites: false, watchesClock: false, hasLookaside: true)
+    }
+
+    deinit { close() }
+
+    /// Closes the connection. Statements that somebody still holds, of open cursors, keep it half alive until they go. May be called
+    /// twice; afterwards nothing may be compiled.
+    package func close() {
+        guard !isClosed else { return }
+        isClosed = true
+        interrupter.invalidate()
+        dropStatements()
+        sqlite3_close_v2(handle)
+    }
+
+    /// After a change of the schema: statements name columns that may be others now.
+    package func dropStatements() {
+        internalStatements.removeAll()
+        transactionStatements = Array(repeating: nil, count: TransactionStatement.allCases.count)
+        numberedStatements.removeAll()
+        userStatements.removeAll()
+    }
+
+    // MARK: Statements
+
+    /// A statement of ours. Compiled once, kept until the schema changes.
+    package func statement(_ sql: String) throws(StoreError) -> PreparedStatement {
+        if let known = internalStatements[sql] { return known }
+        let statement = try prepareUncached(sql)
+        internalStatements[sql] = statement
+        return statement
+    }
+
+    package func statement(_ frequent: TransactionStatement) throws(StoreError) -> PreparedStatement {
+        if let known = transactionStatements[frequent.rawValue] { return known }
+        let statement = try prepareUncached(frequent.sql)
+        transactionStatements[frequent.rawValue] = statement
+        return statement
+    }
+
+    /// The statement that `prepareAndCache` stored under this number; nil after a schema change.
+    @inlinable package func cachedStatement(number: Int) -> PreparedStatement? { number < numberedStatements.count ? numberedStatements[number] : nil }
+
+    /// Compiles a frequent statement and keeps it under a small number that the caller chooses.
+    package func prepareAndCache(_ sql: String, number: Int) throws(StoreError) -> PreparedStatement {
+        let statement = try prepareUncached(sql)
+        while numberedStatements.count <= number { numberedStatements.append(nil) }
+        numberedStatements[number] = statement
+        return statement
+    }
+
+    package func prepareUncached(_ sql: String) throws(StoreError) -> PreparedStatement {
+        let (statement, _) = try prepare(sql, persistent: true)
+        guard let statement else { preconditionFailure("an internal statement is not empty: \(sql)") }
+        return statement
+    }
+
+    /// Runs a statement of ours that has no parameters and is not worth keeping.
+    package func execute(_ sql: String) throws(StoreError) {
+        do { try prepareUncached(sql).run() } catch {
+            // VACUUM compiles the schema while it runs.
+            guard error.isOfLateFunctions else { throw error }
+            try prepareUncached(sql).run()
+        }
+    }
+
+    /// Takes a client's statement out of the cache.
+    func cachedUserStatement(_ sql: String) -> PreparedStatement? { userStatements.take(sql) }
+
+    /// Returns a client's statement to the cache.
+    package func recycle(_ statement: PreparedStatement, _ sql: String) {
+        statement.clear()
+        if isClosed { return }
+        userStatements.put(statement, sql)
+    }
+
+    package func prepare(_ sql: String, persistent: Bool) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
+        var statement: OpaquePointer?
+        var rest: [UInt8] = []
+        var text = sql
+        let code = text.withUTF8 { buffer -> Int32 in
+            buffer.withMemoryRebound(to: CChar.self) { characters -> Int32 in
+                var tail: UnsafePointer<CChar>?
+                let code = sqlite3_prepare_v3(
+                    handle, characters.baseAddress, Int32(clamping: characters.count), persistent ? UInt32(SQLITE_PREPARE_PERSISTENT) : 0,
+                    &statement, &tail)
+                if let tail, let base = characters.baseAddress {
+                    let offset = tail - base
+                    if offset < characters.count { rest = characters[offset...].map { UInt8(bitPattern: $0) } }
+                }
+                return code
+            }
+        }
+        guard code == SQLITE_OK else {
+            if let error = compileError(code, text: Array(sql.utf8), sql: sql) { throw error }
+            return try prepare(sql, persistent: persistent)
+        }
+        return (statement.map { PreparedStatement($0, self) }, rest)
+    }
+
+    /// Compiles the next statement of a script, whose text starts at `offset`. Returns nil for blanks and comments, and where the
+    /// statement ends.
+    package func prepareNext(_ script: [UInt8], from offset: Int) throws(StoreError) -> (statement: PreparedStatement?, end: Int) {
+        var statement: OpaquePointer?
+        var end = script.count
+        let code = script.withUnsafeBytes { bytes -> Int32 in
+            guard let base = bytes.baseAddress, offset < bytes.count else { return SQLITE_OK }
+            let text = base.assumingMemoryBound(to: CChar.self)
+            var tail: UnsafePointer<CChar>?
+            let code = sqlite3_prepare_v3(handle, text + offset, Int32(clamping: bytes.count - offset), 0, &statement, &tail)
+            if let tail { end = tail - text }
+            return code
+        }
+        guard code == SQLITE_OK else {
+            if let error = compileError(code, text: Array(script[offset...]), sql: nil) { throw error }
+            return try prepareNext(script, from: offset)
+        }
+        return (statement.map { PreparedStatement($0, self) }, end)
+    }
+
+    /// Where in the text that failed to compile the error is; nil when SQLite does not say.
+    package var errorOffset: Int? {
+        let offset = sqlite3_error_offset(handle)
+        return offset >= 0 ? Int(offset) : nil
+    }
+
+    // MARK: State and errors
+
+    /// Bytes of a database file that are read without system calls: as many as SQLite maps. Of a larger file the rest is read by calls.
+    package static let mappedBytes = 2_147_418_112
+
+    /// Bytes that a value or a row may take in a user's statement, those in between included: `hex(zeroblob(400000000))` fails before it
+    /// takes any memory. Has room for a row with 16 values of `Limits.valueBytes`.
+    static let largestRow: Int32 = 256 << 20
+
+    /// Bounds what the statements of users may make, or lifts the bound for our own, which handle whatever is there.
+    package func boundValues(_ isBounded: Bool) {
+        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, isBounded ? Self.largestRow : .max)
+        if !isBounded { interrupter.liftPatterns() }
+    }
+
+    @inlinable package var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
+
+    /// Begins a transaction that holds the write lock from the start.
+    package func beginWriting() throws(StoreError) { try statement(.begin).run() }
+
+    /// Ends the transaction, if one is open, and takes back what it did.
+    package func rollBack() {
+        if isInTransaction { _ = try? statement(.rollBack).run() }
+    }
+
+    /// What the system last said of the connection's files. The connection itself often has the error of a later call.
+    private var systemErrors: Set<Int32> {
+        let files = [logFile, databaseFile].compactMap(\.self)
+        return Set(
+            [sqlite3_system_errno(handle)]
+                + files.map { file in
+                    var found: Int32 = 0
+                    _ = file.pointee.pMethods.pointee.xFileControl(file, SQLITE_FCNTL_LAST_ERRNO, &found)
+                    return found
+                })
+    }
+
+    /// SQLITE_IOERR_SHMSIZE and SQLITE_IOERR_SHMMAP, macros that Swift does not see. The system's reason is gone when SQLite reports them.
+    private static let noRoomForIndex = SQLITE_IOERR | 19 << 8
+    private static let noMemoryForIndex = SQLITE_IOERR | 21 << 8
+    /// SQLITE_CORRUPT_VTAB.
+    private static let corruptContent = SQLITE_CORRUPT | 1 << 8
+
+    /// Bytes of an error message that are kept. SQLite quotes whole arguments, and `QueryMemory` would not count the copies.
+    static let longestMessage = 16 << 10
+
+    /// SQLite's message for the last error.
+    var errorMessage: String {
+        guard let text = sqlite3_errmsg(handle) else { return "" }
+        let count = strnlen(text, Self.longestMessage)
+        return String(decoding: UnsafeRawBufferPointer(start: text, count: count), as: UTF8.self) + (text[count] == 0 ? "" : "…")
+    }
+
+    /// The error that SQLite has just reported as `code`.
+    package func error(_ code: Int32, sql: String?) -> StoreError {
+        let message = errorMessage
+        // Taken whatever the code is, so that it is never told of a later statement.
+        let refusal = TemporaryFiles.takeRefusal()
+        switch code & 0xFF {
+        case SQLITE_INTERRUPT: return .interrupted
+        // Then there is no more memory for the statement.
+        case SQLITE_NOMEM where interrupter.endsStatement: return .interrupted
+        case SQLITE_FULL, SQLITE_CANTOPEN, SQLITE_IOERR, SQLITE_NOMEM:
+            if let refusal { return .busy(message: refusal.message) }
+        default: break
+        }
+        switch code & 0xFF {
+        // SQLite says "full" only when a write finds no room. A quota, and the log's shared index, count as errors of the disk for it.
+        case SQLITE_IOERR:
+            if let reason = StoreError.wantOfRoom(systemErrors) { return .sqlite(code: SQLITE_FULL, message: reason, sql: sql) }
+            return wantOfIndex(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
+        // A module says so of what it was given.
+        case SQLITE_CORRUPT where code == Self.corruptContent: return .sqlite(code: SQLITE_ERROR, message: message, sql: sql)
+        case SQLITE_CORRUPT where code == StoreError.corruptIndexCode: return .corruptIndex(in: name, sql: sql)
+        case SQLITE_CORRUPT, SQLITE_NOTADB:
+            let damage = StoreError.corrupt(message: "\(name): \(message)")
+            return corruptionDiagnoser?.diagnose(damage) ?? damage
+        case SQLITE_ERROR where message.hasPrefix("LIKE or GLOB"):
+            return .sqlite(code: code, message: interrupter.patternBound.map { "\(message): \($0)" } ?? message, sql: sql)
+        default: return .sqlite(code: code, message: message, sql: sql)
+        }
+    }
+
+    private func wantOfIndex(_ code: Int32, _ sql: String?) -> StoreError? {
+        switch code {
+        case Self.noRoomForIndex:
+            .sqlite(code: SQLITE_FULL, message: "the disk is full: the write-ahead log's index has no room to grow", sql: sql)
+        case Self.noMemoryForIndex:
+            .sqlite(code: SQLITE_NOMEM, message: "out of memory: the write-ahead log's index cannot be mapped", sql: sql)
+        default: nil
+        }
+    }
+
+    /// A number that a one-row statement answers.
+    package func integer(_ sql: String) throws(StoreError) -> Int64 {
+        let statement = try prepareUncached(sql)
+        return try statement.step() ? statement.integer(0) : 0
+    }
+
+    private static func percentEncoded(_ name: String) -> String {
+        var result = ""
+        for byte in name.utf8 {
+            let isPlain = (48...57).contains(byte) || (65...90).contains(byte) || (97...122).contains(byte) || byte == 45 || byte == 95
+            if isPlain {
+                result.unicodeScalars.append(Unicode.Scalar(byte))
+            } else {
+                result += "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
+            }
+        }
+        return result
+    }
+}
+
+/// Examines a corruption error before a connection reports it. The store uses this to tell a stale index from damaged pages.
+package protocol CorruptionDiagnoser: AnyObject {
+    /// Returns the error to report instead.
+    func diagnose(_ error: StoreError) -> StoreError
+}

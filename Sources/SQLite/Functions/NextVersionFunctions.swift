@@ -1,0 +1,37 @@
+import CSQLite
+import PatinaProtocol
+
+/// The cr-sqlite functions that return the version of the open transaction. They are defined on first use, to keep opening fast.
+package enum NextVersionFunctions {
+    /// In cr-sqlite the first one also uses the number up; here only a transaction that changes something does.
+    package static let names = ["crsql_next_db_version", "crsql_peek_next_db_version"]
+
+    /// Does nothing but for the connection that writes. False when there is no memory.
+    package static func install(on connection: Connection) -> Bool {
+        guard connection.nextVersion != nil else { return true }
+        let body: @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void = { call, _, _ in
+            Connection.answer(call) { (connection) throws(StoreError) in
+                guard let next = connection.nextVersion else { return .null }
+                return .integer(Int64(clamping: try next()))
+            }
+        }
+        let context = Unmanaged.passUnretained(connection).toOpaque()
+        return names.allSatisfy {
+            sqlite3_create_function_v2(connection.handle, $0, 0, SQLITE_UTF8, context, body, nil, nil, nil) == SQLITE_OK
+        }
+    }
+}
+
+extension Connection {
+    /// Gives SQLite what a function comes to, or why it fails.
+    package static func answer(_ call: OpaquePointer?, _ body: (Connection) throws(StoreError) -> Value) {
+        guard let context = sqlite3_user_data(call) else { return }
+        do throws(StoreError) {
+            try body(Unmanaged<Connection>.fromOpaque(context).takeUnretainedValue()).giveResult(to: call)
+        } catch {
+            if error.isOutOfMemory { return sqlite3_result_error_nomem(call) }
+            sqlite3_result_error(call, error.description, -1)
+            if case .interrupted = error { sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
+        }
+    }
+}

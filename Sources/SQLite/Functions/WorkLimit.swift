@@ -1,0 +1,11 @@
+/// The limit on one call of an SQL function whose time is the product of two input sizes. SQLite cannot interrupt a running call.
+package enum WorkLimit {
+    /// Steps that a call may take: about a second.
+    private static let steps = 2_000_000_000
+
+    /// Why it takes too long to go through so many bytes once for each of some others; nil when it does not.
+    package static func refusal(of name: String, bytes size: Int, times steps: Int, _ others: String) -> String? {
+        if !size.multipliedReportingOverflow(by: steps).overflow, size * steps <= Self.steps { return nil }
+        return "\(name)() of \(size) bytes and \(steps) \(others) takes too long: make several of it"
+    }
+}

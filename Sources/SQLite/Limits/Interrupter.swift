@@ -1,0 +1,147 @@
+import CSQLite
+import Glibc
+import Synchronization
+
+/// Stops what a connection is doing, from any thread. Stays valid, and then does nothing, after the connection is closed.
+public final class Interrupter: Sendable {
+    /// The connection's address; nil once it is closed. The lock keeps `interrupt` and `close` apart.
+    private let connection: Mutex<UInt?>
+    private let count = Atomic<Int>(0)
+
+    // What follows belongs to the thread that runs the connection's statements.
+    package nonisolated(unsafe) let handle: OpaquePointer
+    /// Nil while no statement is watched.
+    nonisolated(unsafe) private var countBefore: Int?
+    nonisolated(unsafe) private var isOver: (() -> Bool)?
+    nonisolated(unsafe) private var longestText = 0
+
+    package init(_ handle: OpaquePointer) {
+        connection = Mutex(UInt(bitPattern: handle))
+        self.handle = handle
+    }
+
+    /// How often the connection was interrupted.
+    private var interruptions: Int { count.load(ordering: .relaxed) }
+
+    /// Makes the running statements of the connection fail with `StoreError.interrupted`. Statements that start later are not affected.
+    public func interrupt() {
+        count.add(1, ordering: .relaxed)
+        connection.withLock { address in
+            if let address, let handle = OpaquePointer(bitPattern: address) { sqlite3_interrupt(handle) }
+        }
+    }
+
+    /// Must be called before the connection is closed.
+    func invalidate() { connection.withLock { $0 = nil } }
+
+    // MARK: Functions of SQLite that run long
+
+    /// Runs a client's statement, or a part of it. Once the connection is interrupted the statement gets no more memory for large values,
+    /// where `QueryMemory` looks: it may call functions for minutes between two looks of SQLite's at an interruption.
+    ///
+    /// - Parameter isOver: true when the statement is to end although nobody interrupts it.
+    @inlinable public func watching<Result, Failure: Error>(
+        until isOver: (() -> Bool)? = nil, _ body: () throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        let outer = beginWatching(until: isOver)
+        defer { endWatching(restoring: outer) }
+        return try body()
+    }
+
+    /// Returns the interrupter that this thread was watching before, if any.
+    @usableFromInline func beginWatching(until isOver: (() -> Bool)?) -> UnsafeMutableRawPointer? {
+        (countBefore, self.isOver) = (interruptions, isOver)
+        let outer = pthread_getspecific(Self.ofThread)
+        pthread_setspecific(Self.ofThread, Unmanaged.passUnretained(self).toOpaque())
+        return outer
+    }
+
+    @usableFromInline func endWatching(restoring outer: UnsafeMutableRawPointer?) {
+        pthread_setspecific(Self.ofThread, outer)
+        (countBefore, isOver) = (nil, nil)
+    }
+
+    private static let ofThread: pthread_key_t = {
+        var key = pthread_key_t()
+        pthread_key_create(&key, nil)
+        return key
+    }()
+
+    /// True when the statement that is watched is to end. For the connection's thread.
+    var endsStatement: Bool { countBefore.map { $0 != interruptions || isOver?() ?? false } ?? false }
+
+    /// `endsStatement` of the statement that this thread runs.
+    package static var endsStatementOfThread: Bool {
+        pthread_getspecific(ofThread).map { Unmanaged<Interrupter>.fromOpaque($0).takeUnretainedValue().endsStatement } ?? false
+    }
+
+    /// Whether the statement that this thread runs may have a piece of memory of this size.
+    static func admits(_ bytes: Int) -> Bool {
+        guard bytes > shortText, let found = pthread_getspecific(ofThread) else { return true }
+        let interrupter = Unmanaged<Interrupter>.fromOpaque(found).takeUnretainedValue()
+        if interrupter.endsStatement { return false }
+        // It may become a text.
+        if bytes > interrupter.longestText { interrupter.boundPatterns(longestText: bytes) }
+        return true
+    }
+
+    // MARK: LIKE and GLOB
+
+    /// Bytes of a text times bytes of a pattern that may be compared in one call, which nothing interrupts: that takes a second or two.
+    private static let patternWork = 1_000_000_000
+    private static let shortestPattern = 32
+    /// Texts up to this length are compared with every pattern that SQLite takes.
+    private static let shortText = 20_000
+    /// SQLite's own limit.
+    private static let longestPattern = 50_000
+
+    /// Another statement of a client begins. Its literals are texts, too.
+    package func boundPatterns(for sql: String) {
+        let isShort = sql.utf8.count <= Self.shortText
+        if longestText == 0, isShort { return }
+        var text = sql
+        let literal = isShort ? 0 : text.withUTF8 { max(Self.longestLiteral($0, "'"), Self.longestLiteral($0, "\"")) }
+        boundPatterns(longestText: literal <= Self.shortText ? 0 : literal)
+    }
+
+    /// Statements of ours begin, and what the schema has them compare.
+    func liftPatterns() {
+        if longestText > 0 { boundPatterns(longestText: 0) }
+    }
+
+    /// Bytes of the longest text in such quotes, or some more. Quotes that are doubled belong to it.
+    private static func longestLiteral(_ text: UnsafeBufferPointer<UInt8>, _ quote: Unicode.Scalar) -> Int {
+        guard let base = text.baseAddress else { return 0 }
+        var (longest, length, isDoubled) = (0, 0, false)
+        var former: Int?
+        var place = 0
+        while place < text.count, let found = memchr(base + place, CInt(quote.value), text.count - place) {
+            place = UnsafeRawPointer(found) - UnsafeRawPointer(base)
+            if let former {
+                let part = place - former - 1
+                if part > 0 { length = isDoubled ? length + part : part }
+                isDoubled = part == 0
+                longest = max(longest, length)
+            }
+            former = place
+            place += 1
+        }
+        return longest
+    }
+
+    private func boundPatterns(longestText bytes: Int) {
+        longestText = bytes
+        sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, Int32(Self.patternLimit(for: bytes)))
+    }
+
+    private static func patternLimit(for bytes: Int) -> Int {
+        min(longestPattern, max(shortestPattern, patternWork / max(1, bytes)))
+    }
+
+    /// What SQLite's refusal of a pattern does not say; nil where its own limit is meant.
+    var patternBound: String? {
+        let longest = Self.patternLimit(for: longestText)
+        if longest == Self.longestPattern { return nil }
+        return "a pattern may have \(longest) bytes in a statement that takes \(longestText) bytes at once, for a value or to sort"
+    }
+}

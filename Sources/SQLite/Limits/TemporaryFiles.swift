@@ -1,0 +1,136 @@
+import CSQLite
+import Glibc
+import Synchronization
+
+/// The files without a name into which SQLite puts what does not fit into memory: sorts, DISTINCT, tables that a query makes for itself.
+///
+/// SQLite itself bounds neither their size nor their number, and fails where it finds no directory. Here all of them together have a bound,
+/// they never take more of a disk than they leave, and where the usual directories cannot be written, or are memory, they lie beside the
+/// database. What is put into memory all the same counts as memory.
+public enum TemporaryFiles {
+    private static let limit = Atomic<Int>(4 << 30)
+    private static let used = Atomic<Int>(0)
+    /// Where they go when there is no better place.
+    private static let lastResort = Mutex<String?>(nil)
+
+    /// Sets the bound of all files together, for the whole process.
+    public static func bound(to bytes: Int) { limit.store(bytes, ordering: .relaxed) }
+
+    /// Bytes that are taken at present.
+    public static var bytes: Int { used.load(ordering: .relaxed) }
+
+    /// Files are taken room for in steps of this size, and the disk is looked at as often.
+    package static let step = 1 << 20
+
+    /// A database has been opened there.
+    package static func note(database path: String) {
+        guard let slash = path.lastIndex(of: "/") else { return lastResort.withLock { $0 = "." } }
+        let directory = slash == path.startIndex ? "/" : String(path[..<slash])
+        lastResort.withLock { $0 = directory }
+    }
+
+    // MARK: Directories
+
+    /// Where SQLite looks, and beside the database.
+    private static var directories: [String] {
+        let given = ["SQLITE_TMPDIR", "TMPDIR"].compactMap { (name: String) in getenv(name).map { String(cString: $0) } }
+        return given + ["/var/tmp", "/usr/tmp", "/tmp"] + [lastResort.withLock { $0 }].compactMap(\.self)
+    }
+
+    /// Opens a file that has no name any more. The best place is a disk.
+    package static func open() -> (descriptor: CInt, isMemory: Bool)? {
+        var memory: CInt?
+        var reason = ENOENT
+        for directory in directories {
+            let descriptor = open(in: directory)
+            guard descriptor >= 0 else {
+                // The others say less.
+                if reason != EMFILE, reason != ENFILE { reason = errno }
+                continue
+            }
+            guard patina_is_in_memory(descriptor) != 0 else {
+                if let memory { close(memory) }
+                return (descriptor, false)
+            }
+            if memory == nil { memory = descriptor } else { close(descriptor) }
+        }
+        if let memory { return (memory, true) }
+        refuse(reason == EMFILE || reason == ENFILE ? .descriptors : .directories)
+        return nil
+    }
+
+    package static func open(in directory: String) -> CInt {
+        var name: UInt64 = 0
+        guard getentropy(&name, 8) == 0 else { return -1 }
+        let path = "\(directory)/patina-\(String(name, radix: 16))"
+        let descriptor = Glibc.open(path, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
+        if descriptor >= 0 { unlink(path) }
+        return descriptor
+    }
+
+    // MARK: Room
+
+    package static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
+        let all = used.add(count, ordering: .relaxed).newValue
+        var reason: Refusal?
+        if all > limit.load(ordering: .relaxed) {
+            reason = .bound
+        } else if isMemory {
+            if !QueryMemory.takeBeside(count) { reason = .memory }
+        } else {
+            var status = statvfs()
+            if fstatvfs(descriptor, &status) == 0, UInt64(all) > UInt64(status.f_bavail) * UInt64(status.f_frsize) { reason = .disk }
+        }
+        guard let reason else { return true }
+        used.subtract(count, ordering: .relaxed)
+        refuse(reason)
+        return false
+    }
+
+    package static func give(_ count: Int, isMemory: Bool) {
+        used.subtract(count, ordering: .relaxed)
+        if isMemory { QueryMemory.giveBeside(count) }
+    }
+
+    // MARK: Reasons
+
+    /// Why there was no file, or no room in it. SQLite's own words are those for a broken database.
+    package enum Refusal: Int {
+        case directories = 1
+        case descriptors, bound, disk, memory
+
+        package var message: String {
+            let needs = "the statement sorts more than fits into memory, "
+            switch self {
+            case .directories:
+                return needs + "and no directory for temporary files can be written: set TMPDIR to one on a disk, or ask for less at once"
+            case .descriptors:
+                return needs + "and too many files are open for another one: try again later, or raise the limit (ulimit -n, LimitNOFILE)"
+            case .bound:
+                return needs + "and the temporary files of all statements together have reached their bound (perf.temporary_mb): "
+                    + "ask for less at once, add an index that has the order, or try again later"
+            case .disk:
+                return needs + "and the disk has too little room for temporary files: they never take more than they leave. "
+                    + "Ask for less at once, or set TMPDIR to a larger disk"
+            case .memory:
+                return needs + "and the only directory for temporary files is in memory, of which too little is left (perf.memory_mb): "
+                    + "set TMPDIR to one on a disk, or ask for less at once"
+            }
+        }
+    }
+
+    private static let thread: pthread_key_t = {
+        var key = pthread_key_t()
+        pthread_key_create(&key, nil)
+        return key
+    }()
+
+    package static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
+
+    /// Why the present thread's statement has just failed, if it was for a temporary file. Told once.
+    static func takeRefusal() -> Refusal? {
+        guard let refusal = Refusal(rawValue: Int(bitPattern: pthread_getspecific(thread))) else { return nil }
+        pthread_setspecific(thread, nil)
+        return refusal
+    }
+}

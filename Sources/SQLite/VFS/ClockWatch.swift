@@ -1,0 +1,56 @@
+import CSQLite
+import Synchronization
+
+/// A VFS in front of another one that notices when SQL reads the clock: by `'now'`, `CURRENT_TIMESTAMP`, `date()`, however it is written.
+///
+/// Registered as long as it lives, which must be longer than the connection that uses it.
+package final class ClockWatch {
+    package let name: String
+    private let vfs: UnsafeMutablePointer<patina_clock_front>
+    private let characters: UnsafeMutablePointer<CChar>
+    private static let count = Atomic<Int>(0)
+
+    /// - Parameter below: the name of a VFS; nil for the default one.
+    package init?(below: String?) {
+        SQLiteLibrary.prepare()
+        guard let found = sqlite3_vfs_find(below) else { return nil }
+        // One for each connection: the answer is about the connection's own statements.
+        name = "patina-clock-\(Self.count.add(1, ordering: .relaxed).newValue)"
+        let text = Array(name.utf8CString)
+        characters = .allocate(capacity: text.count)
+        characters.initialize(from: text, count: text.count)
+        vfs = .allocate(capacity: 1)
+        vfs.initialize(to: patina_clock_front(base: found.pointee, below: found, readings: 0))
+        vfs.pointee.base.pNext = nil
+        vfs.pointee.base.zName = UnsafePointer(characters)
+        vfs.pointee.base.xCurrentTime = { vfs, time in
+            guard let front = ClockWatch.front(vfs), let below = front.pointee.below else { return SQLITE_ERROR }
+            front.pointee.readings += 1
+            return below.pointee.xCurrentTime(below, time)
+        }
+        if found.pointee.iVersion >= 2, found.pointee.xCurrentTimeInt64 != nil {
+            vfs.pointee.base.xCurrentTimeInt64 = { vfs, time in
+                guard let front = ClockWatch.front(vfs), let below = front.pointee.below else { return SQLITE_ERROR }
+                front.pointee.readings += 1
+                return below.pointee.xCurrentTimeInt64(below, time)
+            }
+        }
+        let code = sqlite3_vfs_register(base, 0)
+        precondition(code == SQLITE_OK, "a VFS can be registered")
+    }
+
+    deinit {
+        sqlite3_vfs_unregister(base)
+        vfs.deallocate()
+        characters.deallocate()
+    }
+
+    /// How often the time was asked for.
+    package var readings: Int64 { vfs.pointee.readings }
+
+    private var base: UnsafeMutablePointer<sqlite3_vfs> { UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: sqlite3_vfs.self) }
+
+    private static func front(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> UnsafeMutablePointer<patina_clock_front>? {
+        vfs.map { UnsafeMutableRawPointer($0).assumingMemoryBound(to: patina_clock_front.self) }
+    }
+}

@@ -1,0 +1,48 @@
+import CSQLite
+import PatinaProtocol
+
+extension Value {
+    /// The bytes of a text or blob; eight for a number.
+    @inlinable package var contentBytes: Int {
+        switch self {
+        case .null: 0
+        case .integer, .real: 8
+        case .text(let content), .blob(let content): content.count
+        }
+    }
+
+    /// What SQLite hands to a function. It is empty when SQLite has no memory to give its bytes, and then the statement fails.
+    package init(argument: OpaquePointer) {
+        switch sqlite3_value_type(argument) {
+        case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(argument))
+        case SQLITE_FLOAT: self = .real(sqlite3_value_double(argument))
+        case SQLITE_TEXT:
+            let start = sqlite3_value_text(argument)
+            self = .text(Array(UnsafeRawBufferPointer(start: start, count: start == nil ? 0 : Int(sqlite3_value_bytes(argument)))))
+        case SQLITE_BLOB:
+            let start = sqlite3_value_blob(argument)
+            self = .blob(Array(UnsafeRawBufferPointer(start: start, count: start == nil ? 0 : Int(sqlite3_value_bytes(argument)))))
+        default: self = .null
+        }
+    }
+
+    /// Gives the value as a function's result, or as that of a column.
+    package func giveResult(to call: OpaquePointer?) {
+        switch self {
+        case .null: sqlite3_result_null(call)
+        case .integer(let number): sqlite3_result_int64(call, number)
+        case .real(let number): sqlite3_result_double(call, number)
+        case .text(let text):
+            text.withUnsafeBytes { bytes in
+                guard let base = bytes.baseAddress else { return sqlite3_result_text(call, "", 0, nil) }
+                sqlite3_result_text64(
+                    call, base.assumingMemoryBound(to: CChar.self), UInt64(bytes.count), patina_sqlite3_transient(), UInt8(SQLITE_UTF8))
+            }
+        case .blob(let blob):
+            blob.withUnsafeBytes { bytes in
+                guard let base = bytes.baseAddress, bytes.count > 0 else { return sqlite3_result_zeroblob(call, 0) }
+                sqlite3_result_blob64(call, base, UInt64(bytes.count), patina_sqlite3_transient())
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+import CSQLite
+
+/// What a write-ahead log says in its headers ("The WAL File Format" of https://www.sqlite.org/fileformat2.html).
+package enum LogHeader {
+    private static let headerBytes = 32
+    private static let frameHeaderBytes: Int64 = 24
+    /// Its last bit tells in which byte order checksums were computed.
+    private static let magic: UInt32 = 0x377F_0682
+
+    /// The salts in the header; nil when it is damaged.
+    package static func readSalts(_ log: UnsafeMutablePointer<sqlite3_file>) -> UInt64? {
+        guard let header = read(log, headerBytes, at: 0), word(header, 0) & ~1 == magic,
+            checksum(header[..<24], isBigEndian: word(header, 0) & 1 == 1, after: (0, 0)) == (word(header, 6), word(header, 7))
+        else { return nil }
+        return header.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt64.self) }
+    }
+
+    private static func word(_ bytes: [UInt8], _ index: Int) -> UInt32 {
+        UInt32(bigEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 4 * index, as: UInt32.self) })
+    }
+
+    /// Each checksum goes on from that of what stands before.
+    private static func checksum(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool, after former: (UInt32, UInt32)) -> (UInt32, UInt32) {
+        bytes.withUnsafeBytes { buffer in
+            func word(_ offset: Int) -> UInt32 {
+                let value = buffer.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+                return isBigEndian ? UInt32(bigEndian: value) : UInt32(littleEndian: value)
+            }
+            var sum = former
+            for offset in stride(from: 0, to: buffer.count - 7, by: 8) {
+                sum.0 &+= word(offset) &+ sum.1
+                sum.1 &+= word(offset + 4) &+ sum.0
+            }
+            return sum
+        }
+    }
+
+    /// False when the file does not hold what SQLite has written to it and still needs: somebody has cut it short or written over it. Looks
+    /// at the header, the ends of what is needed, and one frame more.
+    package static func holds(_ connection: Connection, frame known: UInt32? = nil) -> Bool {
+        guard let index = LogIndex(connection), let log = connection.logFile else { return true }
+        let (salts, frames) = index.position
+        let moved = index.moved
+        guard frames > moved else { return true }
+        let pageBytes = index.pageBytes
+        let isSound =
+            readSalts(log) == salts
+            && [moved, frames - 1, known ?? moved].allSatisfy { isWhole(log, frame: Int64($0), of: salts, pageBytes: pageBytes) }
+        // Another program may have begun it anew meanwhile.
+        return isSound || index.position.salts != salts
+    }
+
+    /// True when the frame is what its checksum says, which goes on from the frame before. Zeros would be, but for the salts.
+    private static func isWhole(_ log: UnsafeMutablePointer<sqlite3_file>, frame: Int64, of salts: UInt64, pageBytes: Int64) -> Bool {
+        guard hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) else { return false }
+        let place = Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes)
+        // Both end with their checksum.
+        let former = frame == 0 ? read(log, 8, at: Int64(headerBytes) - 8) : read(log, 8, at: place - pageBytes - 8)
+        guard let former, let start = read(log, 4, at: 0), let bytes = read(log, Int(frameHeaderBytes + pageBytes), at: place) else {
+            return false
+        }
+        let isBigEndian = word(start, 0) & 1 == 1
+        let ofHeader = checksum(bytes[..<8], isBigEndian: isBigEndian, after: (word(former, 0), word(former, 1)))
+        return checksum(bytes[Int(frameHeaderBytes)...], isBigEndian: isBigEndian, after: ofHeader) == (word(bytes, 4), word(bytes, 5))
+    }
+
+    /// Durably.
+    package static func erase(_ connection: Connection) throws(StoreError) {
+        guard let log = connection.logFile else { return }
+        let zeros = [UInt8](repeating: 0, count: headerBytes)
+        let code = zeros.withUnsafeBytes { log.pointee.pMethods.pointee.xWrite(log, $0.baseAddress, Int32($0.count), 0) }
+        guard code == SQLITE_OK else {
+            throw .sqlite(code: code, message: "\(connection.name): the write-ahead log cannot be written", sql: nil)
+        }
+        try connection.sync(log)
+    }
+
+    /// Bytes of a page, as the log says, or the database if the log's header is damaged; nil when neither does.
+    package static func readPageBytes(
+        _ log: UnsafeMutablePointer<sqlite3_file>, _ database: UnsafeMutablePointer<sqlite3_file>?
+    ) -> Int64? {
+        let fromLog = readSalts(log) == nil ? nil : read(log, 4, at: 8).map { $0.reduce(Int64(0)) { $0 << 8 | Int64($1) } }
+        // There 1 stands for 65,536.
+        let fromDatabase = database.flatMap { read($0, 2, at: 16) }.map { $0 == [0, 1] ? 65_536 : Int64($0[0]) << 8 | Int64($0[1]) }
+        return [fromLog, fromDatabase].compactMap(\.self).first { (512...65_536).contains($0) }
+    }
+
+    /// True when one of the frames is of the log with these salts. Usually the first that is looked at, or the second.
+    package static func hasFrame(
+        _ log: UnsafeMutablePointer<sqlite3_file>, of salts: UInt64, in frames: Range<Int64>, pageBytes: Int64
+    ) -> Bool {
+        frames.contains { frame in
+            let offset = Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes)
+            guard let header = read(log, Int(frameHeaderBytes), at: offset) else { return false }
+            return header.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self) } == salts
+        }
+    }
+
+    /// The number of the page that a frame holds, from 1; frames count from 0.
+    package static func readPage(_ log: UnsafeMutablePointer<sqlite3_file>, ofFrame frame: Int64, pageBytes: Int64) -> UInt32? {
+        read(log, 4, at: Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes)).map { $0.reduce(0) { $0 << 8 | UInt32($1) } }
+    }
+
+    package static func readContent(_ log: UnsafeMutablePointer<sqlite3_file>, ofFrame frame: Int64, pageBytes: Int64) -> [UInt8]? {
+        read(log, Int(pageBytes), at: offset(ofPageIn: frame, pageBytes: pageBytes))
+    }
+
+    package static func offset(ofPageIn frame: Int64, pageBytes: Int64) -> Int64 {
+        Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes) + frameHeaderBytes
+    }
+
+    package static func read(_ log: UnsafeMutablePointer<sqlite3_file>, _ count: Int, at offset: Int64) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: count)
+        let code = bytes.withUnsafeMutableBytes { log.pointee.pMethods.pointee.xRead(log, $0.baseAddress, Int32(count), offset) }
+        return code == SQLITE_OK ? bytes : nil
+    }
+}

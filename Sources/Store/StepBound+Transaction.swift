@@ -1,0 +1,9 @@
+import PatinaProtocol
+
+extension StepBound {
+    /// A transaction for this store, each statement of which is bounded.
+    package func transaction(_ statements: [Statement], in store: Store) -> SharedTransaction {
+        let interrupter = store.interrupter
+        return SharedTransaction(statements, willRun: { self.begin(on: interrupter) }, didEnd: { self.end(on: interrupter) })
+    }
+}

@@ -35,7 +35,8 @@ let package = Package(
         .target(name: "PatinaHCL", dependencies: ["PatinaJSON"], path: "Sources/HCL", swiftSettings: strict),
         .target(name: "PatinaSQLite", dependencies: ["PatinaProtocol", "CSQLite"], path: "Sources/SQLite", swiftSettings: strict),
         .target(
-            name: "PatinaStore", dependencies: ["PatinaProtocol", "PatinaJSON", "PatinaSQLite", "CSQLite"], path: "Sources/Store", swiftSettings: strict),
+            name: "PatinaStore", dependencies: ["PatinaProtocol", "PatinaJSON", "PatinaSQLite", "CSQLite"], path: "Sources/Store",
+            swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(

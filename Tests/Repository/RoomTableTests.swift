@@ -87,7 +87,8 @@ enum RoomTable {
     @Test(
         "table of modules: a row that says something else is reported, and one that is missing",
         arguments: [
-            ("| `Sources/Sim` | HouseSim | time | House, libsqlite3 |", []), ("| `Sources/Sim` | HouseSim | time | libsqlite3, House |", []),
+            ("| `Sources/Sim` | HouseSim | time | House, libsqlite3 |", []),
+            ("| `Sources/Sim` | HouseSim | time | libsqlite3, House |", []),
             ("| `Sources/Sim` | HouseSim | time | House |", [2]), ("| `Sources/Sim` | HouseSim | time | House, libsqlite3, house |", [2]),
             ("| `Sources/Sim` | HouseSin | time | House, libsqlite3 |", [2]), ("| `Sources/Sim` | HouseSim | House, libsqlite3 |", [2, 1]),
             ("| `Sources/Attic` | HouseSim | time | House, libsqlite3 |", [2, 1]), ("", [1]),

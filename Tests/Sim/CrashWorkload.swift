@@ -1,8 +1,8 @@
 import PatinaProtocol
 
+@testable import PatinaSQLite
 @testable import PatinaSim
 @testable import PatinaSimDisk
-@testable import PatinaSQLite
 @testable import PatinaStore
 
 /// A write workload on a simulated disk, run once and recorded, and the judgement of what a power loss at any point of it leaves.

@@ -88,7 +88,8 @@ import PatinaProtocol
 
     /// SQLite as another program opens it. Input from a client or a peer can crash its functions, so the caller has to check that first.
     package static func unguarded(_ location: StoreLocation = .file(":memory:")) throws(StoreError) -> Connection {
-        try Connection(unguarded: location, readOnly: false, userStatementLimit: 0, joinsLogWrites: false, watchesClock: false, hasLookaside: true)
+        try Connection(
+            unguarded: location, readOnly: false, userStatementLimit: 0, joinsLogWrites: false, watchesClock: false, hasLookaside: true)
     }
 
     deinit { close() }
@@ -129,7 +130,9 @@ import PatinaProtocol
     }
 
     /// The statement that `prepareAndCache` stored under this number; nil after a schema change.
-    @inlinable package func cachedStatement(number: Int) -> PreparedStatement? { number < numberedStatements.count ? numberedStatements[number] : nil }
+    @inlinable package func cachedStatement(number: Int) -> PreparedStatement? {
+        number < numberedStatements.count ? numberedStatements[number] : nil
+    }
 
     /// Compiles a frequent statement and keeps it under a small number that the caller chooses.
     package func prepareAndCache(_ sql: String, number: Int) throws(StoreError) -> PreparedStatement {

@@ -65,12 +65,16 @@ public enum QueryMemory {
     }
 
     /// The same for a query that is followed: some memory is left for these when others have taken all.
-    @inlinable package static func countedForFollowing<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+    @inlinable package static func countedForFollowing<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
         try run(as: .followed, body)
     }
 
     /// The same for a statement of a transaction.
-    @inlinable package static func countedForTransaction<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+    @inlinable package static func countedForTransaction<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
         try run(as: .transaction, body)
     }
 
@@ -129,7 +133,9 @@ public enum QueryMemory {
         return limit >= most ? most : limit / 4
     }
 
-    @inlinable package static func run<Result, Failure: Error>(as taker: Taker, _ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+    @inlinable package static func run<Result, Failure: Error>(as taker: Taker, _ body: () throws(Failure) -> Result) throws(Failure)
+        -> Result
+    {
         let former = pthread_getspecific(thread)
         pthread_setspecific(thread, UnsafeRawPointer(bitPattern: taker.rawValue))
         defer { pthread_setspecific(thread, former) }

@@ -11,7 +11,9 @@ import CSQLite
         @usableFromInline package var state: State
     }
 
-    @inlinable package var rest: UnsafeMutablePointer<Rest> { (memory + MemoryLayout<sqlite3_io_methods>.stride).assumingMemoryBound(to: Rest.self) }
+    @inlinable package var rest: UnsafeMutablePointer<Rest> {
+        (memory + MemoryLayout<sqlite3_io_methods>.stride).assumingMemoryBound(to: Rest.self)
+    }
 
     /// The methods that the file had.
     @inlinable package var below: UnsafePointer<sqlite3_io_methods> { rest.pointee.below }

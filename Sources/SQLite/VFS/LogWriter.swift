@@ -57,7 +57,9 @@ final class LogWriter {
     }
 
     /// The writer behind an open WAL file; nil when another VFS opened the file.
-    static func behind(_ file: UnsafeMutablePointer<sqlite3_file>) -> LogWriter? { file.pointee.pMethods == logMethods ? writer(file) : nil }
+    static func behind(_ file: UnsafeMutablePointer<sqlite3_file>) -> LogWriter? {
+        file.pointee.pMethods == logMethods ? writer(file) : nil
+    }
 
     var methods: sqlite3_io_methods { file.pointee.pMethods.pointee }
 

@@ -133,7 +133,7 @@ public enum QueryMemory {
         return limit >= most ? most : limit / 4
     }
 
-    @inlinable package static func run<Result, Failure: Error>(as taker: Taker, _ body: () throws(Failure) -> Result) throws(Failure)
+    @inlinable static func run<Result, Failure: Error>(as taker: Taker, _ body: () throws(Failure) -> Result) throws(Failure)
         -> Result
     {
         let former = pthread_getspecific(thread)

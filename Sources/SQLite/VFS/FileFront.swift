@@ -4,14 +4,14 @@ import CSQLite
 /// all other methods are called as before.
 @usableFromInline package struct FileFront<State> {
     /// The file's methods from now on, then a `Rest`.
-    @usableFromInline package let memory: UnsafeMutableRawPointer
+    @usableFromInline let memory: UnsafeMutableRawPointer
 
     @usableFromInline struct Rest {
-        @usableFromInline package let below: UnsafePointer<sqlite3_io_methods>
-        @usableFromInline package var state: State
+        @usableFromInline let below: UnsafePointer<sqlite3_io_methods>
+        @usableFromInline var state: State
     }
 
-    @inlinable package var rest: UnsafeMutablePointer<Rest> {
+    @inlinable var rest: UnsafeMutablePointer<Rest> {
         (memory + MemoryLayout<sqlite3_io_methods>.stride).assumingMemoryBound(to: Rest.self)
     }
 

@@ -2,6 +2,7 @@ import Foundation
 import PatinaProtocol
 import Testing
 
+@testable import PatinaSQLite
 @testable import PatinaStore
 
 /// Goal: queries sort what does not fit into memory, and take neither the disk nor the memory of others for it.

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The rows of a query, one at a time. While it is open it holds the snapshot that its first row came from.
 public final class RowCursor {

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension StepBound {
     /// A transaction for this store, each statement of which is bounded.

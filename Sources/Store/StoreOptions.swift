@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// How durable an acknowledged transaction is.
 public enum Synchronous: String, Hashable, Sendable, CaseIterable {

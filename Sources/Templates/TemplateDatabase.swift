@@ -1,6 +1,6 @@
 import PatinaClient
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaRhai
 
 /// Answers the queries of a template while it is rendered.

@@ -1,17 +1,17 @@
 import PatinaCommandLine
 
-/// `--set`, of every command that reads a scenario.
+/// The `--set` option of every command that reads a scenario.
 struct OverrideOptions: ParsableArguments {
     @Option(
         name: .customLong("set"),
         help: ArgumentHelp(
-            "Replace a value of the scenario, such as topology.nodes=50 or link.*.loss=5%. May be repeated.", valueName: "path=value"))
+            "Override a scenario value, such as topology.nodes=50 or link.*.loss=5%. May be repeated.", valueName: "path=value"))
     var settings: [String] = []
 }
 
 /// A scenario file and `--set`.
 struct ScenarioOptions: ParsableArguments {
-    @Argument(help: ArgumentHelp("The scenario, a TOML file.", valueName: "file"))
+    @Argument(help: ArgumentHelp("A scenario file (TOML), or the name of a built-in scenario such as partition-heal.", valueName: "file"))
     var file: String
 
     @OptionGroup var overrides: OverrideOptions
@@ -19,14 +19,14 @@ struct ScenarioOptions: ParsableArguments {
     var settings: [String] { overrides.settings }
 }
 
-/// `--seed`, of commands that look at one run.
+/// The `--seed` option of commands that work on a single run.
 struct SeedOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The seed of all randomness. (default: the first of run.seeds)", valueName: "number"))
+    @Option(help: ArgumentHelp("The random seed. (default: the first of run.seeds)", valueName: "number"))
     var seed: UInt64?
 }
 
-/// `--swarm`, of commands that look at one run.
+/// The `--swarm` option of commands that work on a single run.
 struct DrawOption: ParsableArguments {
-    @Flag(name: .customLong("swarm"), help: "Draw the values that [swarm] names from the seed, as sim swarm does.")
+    @Flag(name: .customLong("swarm"), help: "Randomise the values in [swarm] from the seed, as sim swarm does.")
     var draws = false
 }

@@ -1,7 +1,7 @@
 import PatinaClient
+import PatinaCore
 import PatinaIO
 import PatinaJSON
-import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 

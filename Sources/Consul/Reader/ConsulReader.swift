@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 import PatinaServices
 
 /// Finds the answers to the questions of Consul's API in the catalogue.

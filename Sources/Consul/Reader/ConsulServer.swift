@@ -1,6 +1,6 @@
+import PatinaCore
 import PatinaIO
 import PatinaLogging
-import PatinaProtocol
 import PatinaServices
 import PatinaWeb
 

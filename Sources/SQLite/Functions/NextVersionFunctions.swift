@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The cr-sqlite functions that return the version of the open transaction. They are defined on first use, to keep opening fast.
 package enum NextVersionFunctions {

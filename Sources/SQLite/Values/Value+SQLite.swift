@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 extension Value {
     /// The bytes of a text or blob; eight for a number.

@@ -1,6 +1,6 @@
 import CSQLite
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 
 /// The functions that users of Corrosion know, for the connection that writes and for those that read.
 enum QueryFunctions {

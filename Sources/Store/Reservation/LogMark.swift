@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// How far a write-ahead log has been moved into its database, kept beside the database (`ReservationFile`).
 ///

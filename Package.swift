@@ -73,7 +73,8 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaCore", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON"], path: "Sources/Access",
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"],
+            path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",
@@ -101,7 +102,7 @@ let package = Package(
         .target(
             name: "PatinaConsul",
             dependencies: [
-                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaServices",
+                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaAccess", "PatinaServices",
             ],
             path: "Sources/Consul", swiftSettings: strict),
         .target(

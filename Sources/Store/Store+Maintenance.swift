@@ -1,20 +1,5 @@
 import PatinaCore
 
-/// What a store does when nobody waits for it.
-public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
-    /// Brings the clocks that local versions left in their logs into their tables
-    /// (`docs/reference/storage-format.md`, "Clocks that are not folded yet").
-    case clocks
-    /// Removes tombstones that are older than `StoreOptions.tombstoneRetention`, or than their `TombstoneRule` says.
-    case tombstones
-    /// Removes the key lists of versions of which nothing is left.
-    case keyLists
-    /// Removes what is too old from the log of writes, and gives free pages back to the file system.
-    case vacuum
-    /// Writes down which versions are known although nothing of them won.
-    case ledger
-}
-
 extension Store {
     /// Free pages that are kept for what comes next, and pages that one step gives back.
     static var keptFreePages: Int64 { 256 }

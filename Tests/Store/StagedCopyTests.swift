@@ -22,7 +22,7 @@ import Testing
     }
 
     private func staged(in store: Store) throws -> Int64 {
-        try store.connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name GLOB '\(StagedTable.prefix)*'")
+        try store.connection.integer("SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name GLOB '\(Table.stagedPrefix)*'")
     }
 
     /// The taker has a row of its own, and all of the copy but its last byte.

@@ -16,7 +16,7 @@ struct AuditEvidence {
         (connection, sites, self.table) = (clocks.connection, clocks.sites, table)
         hasThinVersions = try ThinVersions.areThere(connection)
         collected = try CollectedTombstones(of: table, connection)
-        if let retention = table.retention, let catchUpAt = try Bookkeeping.readMeta(connection, CatchUpRecord.catchUpKey) {
+        if let retention = table.retention, let catchUpAt = try Bookkeeping.readMeta(connection, Bookkeeping.catchUpKey) {
             unknownBefore = catchUpAt &- TombstoneWindow(retention: retention.duration, at: TombstoneWindow.Times(wall: 0)).reach
         } else {
             unknownBefore = nil

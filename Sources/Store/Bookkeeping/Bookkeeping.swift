@@ -9,6 +9,10 @@ enum Bookkeeping {
     static let lastVersion: UInt64 = (1 << versionBits) - 1
     /// The row of `__patina_meta` that says, while it is not 0, that the database was brought back from a backup and not opened since.
     static let restoredKey = "restored"
+    /// The key in `__patina_meta` of `CatchUpRecord.Stored.catchUpAt`.
+    static let catchUpKey = "catch-up-at"
+    /// The table of the `WriteLog`, which exists only where that log is enabled.
+    static let writeLogTable = "__patina_writes"
 
     static func versionID(_ site: Int, _ version: UInt64) -> Int64 { Int64(site) << Int64(versionBits) | Int64(version) }
     static func version(ofID id: Int64) -> UInt64 { UInt64(id) & lastVersion }
@@ -21,7 +25,10 @@ enum Bookkeeping {
         CREATE TABLE __patina_versions (id INTEGER PRIMARY KEY, timestamp INTEGER NOT NULL, last_sequence INTEGER NOT NULL,
             keys BLOB NOT NULL, clocks BLOB)
         """,
-        KeyPages.table,
+        """
+        CREATE TABLE __patina_key_pages (id INTEGER NOT NULL, first INTEGER NOT NULL, keys BLOB NOT NULL,
+            PRIMARY KEY (id, first)) WITHOUT ROWID
+        """,
         """
         CREATE TABLE __patina_ledger (site INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL,
             PRIMARY KEY (site, first)) WITHOUT ROWID

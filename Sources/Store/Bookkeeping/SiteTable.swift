@@ -44,4 +44,7 @@ final class SiteTable {
         actors.append(actor)
         return actors.count - 1
     }
+
+    /// This node's actor, as a query.
+    static let ownActor = "SELECT actor FROM __patina_sites WHERE ordinal = (SELECT value FROM __patina_meta WHERE key = 'site')"
 }

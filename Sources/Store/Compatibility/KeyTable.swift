@@ -2,8 +2,6 @@ import PatinaCore
 
 /// `NAME__crsql_pks`: the primary keys of all rows that a table has or had, deleted ones included.
 final class KeyTable: ComputedTable {
-    static let suffix = "__crsql_pks"
-
     let name: String
     let columns: String
     let searchable: [SearchableColumn]
@@ -13,7 +11,7 @@ final class KeyTable: ComputedTable {
     init(_ table: Table, _ clocks: ReaderClocks) {
         self.table = table.name
         self.clocks = clocks
-        name = table.name + Self.suffix
+        name = table.name + Table.keyTableSuffix
         columns = (["__crsql_key INTEGER PRIMARY KEY"] + table.keyColumns.map { quoted($0.name) }).joined(separator: ", ")
         // More than a plan can name are compared by SQLite alone.
         searchable = table.keyColumns.indices.prefix(SearchableColumn.limit - 1).map { SearchableColumn(index: 1 + $0) }

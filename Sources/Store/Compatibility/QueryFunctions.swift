@@ -8,7 +8,7 @@ enum QueryFunctions {
         let context = Unmanaged.passUnretained(connection).toOpaque()
         try add("crsql_site_id", 0, SQLITE_UTF8, context, to: connection) { call, _, _ in
             Connection.answer(call) { (connection) throws(StoreError) in
-                let own = try connection.statement(SelectedTable.ownActor)
+                let own = try connection.statement(SiteTable.ownActor)
                 defer { own.reset() }
                 return try own.step() ? own.value(0) : .null
             }

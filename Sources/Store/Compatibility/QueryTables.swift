@@ -23,10 +23,10 @@ final class QueryTables {
     /// Shows the table that a statement could not be compiled without. False when nobody has it.
     func addMissing(_ error: StoreError) throws(StoreError) -> Bool {
         guard let name = Self.missingTable(error), !keyTables.contains(name),
-            let suffix = [KeyTable.suffix, CellClockTable.suffix].first(where: name.hasSuffix),
+            let suffix = [Table.keyTableSuffix, CellClockTable.suffix].first(where: name.hasSuffix),
             let table = try clocks.current().catalog.table(named: String(name.dropLast(suffix.count)))
         else { return false }
-        let shown: any ComputedTable = suffix == KeyTable.suffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
+        let shown: any ComputedTable = suffix == Table.keyTableSuffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
         try ComputedTableModule.add(shown, to: clocks.connection.handle)
         keyTables.append(name)
         return true

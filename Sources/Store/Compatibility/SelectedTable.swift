@@ -61,9 +61,6 @@ final class SelectedTable: ComputedTable {
                 WHERE s.type IN ('table', 'index') AND s.sql IS NOT NULL AND instr(s.name, '\(Table.reservedInfix)') = 0 ORDER BY 1, 2, 3
                 """)
     }
-
-    /// This node's actor, as a query.
-    static let ownActor = "SELECT actor FROM __patina_sites WHERE ordinal = (SELECT value FROM __patina_meta WHERE key = 'site')"
 }
 
 private final class SelectedRows: ComputedRows {

@@ -13,7 +13,6 @@ struct CatchUpRecord {
         var absence: Int64 = 0
     }
 
-    static let catchUpKey = "catch-up-at"
     static let runningKey = "running-at"
     static let absenceKey = "absence"
     /// `runningAt` is written at least this often.
@@ -73,7 +72,7 @@ struct CatchUpRecord {
     }
 
     private func read(_ replica: ReplicaState, now: Int64, reach: Int64) throws(StoreError) -> Stored {
-        guard let catchUpAt = try Bookkeeping.readMeta(replica.connection, Self.catchUpKey),
+        guard let catchUpAt = try Bookkeeping.readMeta(replica.connection, Bookkeeping.catchUpKey),
             let runningAt = try Bookkeeping.readMeta(replica.connection, Self.runningKey)
         else { return Stored(catchUpAt: now, runningAt: now) }
         let absence = try Bookkeeping.readMeta(replica.connection, Self.absenceKey) ?? 0
@@ -84,7 +83,7 @@ struct CatchUpRecord {
     private mutating func save(_ record: Stored, _ replica: ReplicaState, _ owner: some TransactionOwner) throws(StoreError) {
         try owner.write(changesMemory: false) { () throws(StoreError) in
             replica.context.setCapturing(false)
-            try Bookkeeping.writeMeta(replica.connection, Self.catchUpKey, record.catchUpAt)
+            try Bookkeeping.writeMeta(replica.connection, Bookkeeping.catchUpKey, record.catchUpAt)
             try Bookkeeping.writeMeta(replica.connection, Self.runningKey, record.runningAt)
             try Bookkeeping.writeMeta(replica.connection, Self.absenceKey, record.absence)
             replica.context.setCapturing(true)

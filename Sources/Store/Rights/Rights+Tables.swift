@@ -17,7 +17,7 @@ extension Rights {
     /// have none.
     package func mayRead(_ table: String) -> Bool {
         guard Self.isOfNode(table) else { return read.lists(table) }
-        return administers && [Self.members, WriteLog.table].contains(folded(table))
+        return administers && [Self.members, Bookkeeping.writeLogTable].contains(folded(table))
     }
 
     package func mayWrite(_ table: String) -> Bool { !Self.isOfNode(table) && write.lists(table) }

@@ -144,4 +144,10 @@ final class Table {
 
     /// How the names of tables begin that `upkeep` clears away.
     static let discardedPrefix = reservedInfix + "_discarded_"
+
+    /// The same for the staging tables of a snapshot.
+    static let stagedPrefix = discardedPrefix + "copy_"
+
+    /// Appended to a table's name, it names cr-sqlite's table of primary keys.
+    static let keyTableSuffix = "__crsql_pks"
 }

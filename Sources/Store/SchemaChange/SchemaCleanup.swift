@@ -54,7 +54,7 @@ struct SchemaCleanup {
         let portion = try connection.prepareUncached(
             "DELETE FROM \(quoted(name)) WHERE (\(key)) IN (SELECT \(key) FROM \(quoted(name)) LIMIT \(Self.portionRows))")
         let enough = try connection.integer("PRAGMA freelist_count") + Self.freedPages
-        let rows = name.hasPrefix(StagedTable.prefix) ? Self.cleanedStagedRows : Self.cleanedRows
+        let rows = name.hasPrefix(Table.stagedPrefix) ? Self.cleanedStagedRows : Self.cleanedRows
         for _ in 0..<rows / Self.portionRows {
             try portion.run()
             guard sqlite3_changes64(connection.handle) == Int64(Self.portionRows) else {

@@ -124,7 +124,7 @@ extension ClockTables {
         guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .noCopy("a table is paused") }
         for (rows, reason) in [
             ("__patina_thin", "versions lack what was dropped from the schema"),
-            ("__patina_cleanup WHERE instr(name, '\(StagedTable.prefix)') <> 1", "what was dropped from the schema is being cleared away"),
+            ("__patina_cleanup WHERE instr(name, '\(Table.stagedPrefix)') <> 1", "what was dropped from the schema is being cleared away"),
             ("__patina_held", "values are held beside their tables"), ("__patina_held_rows", "rows are held beside their tables"),
         ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(rows))") != 0 {
             throw .noCopy(reason)

@@ -6,9 +6,6 @@ import PatinaCore
 /// It stores rows exactly as that one does, but has none of its indexes: keys come in any order, and each commit would write pages all
 /// over them. It is listed for clean-up from the start, so whichever build opens what a crash or a backup has of it clears it away.
 struct StagedTable {
-    /// How the names of all of them begin.
-    static let prefix = Table.discardedPrefix + "copy_"
-
     /// Of the replicated table, under the name of this one.
     let description: TableDescription
     /// The replicated table as it was.

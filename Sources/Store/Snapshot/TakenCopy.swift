@@ -80,7 +80,7 @@ final class TakenCopy {
             var installer = try CopyInstaller(head, spool, sites: self.sites, into: target.replica)
             let prefix =
                 if let given = self.prefix { given } else {
-                    "\(StagedTable.prefix)\(try SchemaEditor(target.replica).nextCleanupNumber())_"
+                    "\(Table.stagedPrefix)\(try SchemaEditor(target.replica).nextCleanupNumber())_"
                 }
             let table = installer.table(at: waiting.table)
             var stage = if let known { known } else { try StagedTable(named: "\(prefix)\(waiting.table)", for: table, connection) }

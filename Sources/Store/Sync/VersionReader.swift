@@ -274,13 +274,3 @@ struct VersionReader {
         return rest.isEmpty ? [] : [.sequences(stored.actor, version: stored.version, rest)]
     }
 }
-
-/// A row of the table of versions.
-struct StoredVersion {
-    let actor: ActorID
-    let site: Int
-    let version: UInt64
-    let timestamp: HybridTimestamp
-    var lastSequence: UInt64
-    var keys: [UInt8]
-}

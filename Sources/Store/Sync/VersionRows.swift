@@ -303,3 +303,19 @@ struct VersionRows {
         return values
     }
 }
+
+extension KeyPages {
+    /// Writes the pages of a version within the open transaction. Its clocks are there already.
+    ///
+    /// - Returns: what the version's row has in the place of the list.
+    static func write(_ stored: StoredVersion, clocks: ClockTables) throws(StoreError) -> [UInt8] {
+        let rows = try VersionRows(stored, clocks: clocks, thin: nil)
+        let id = Bookkeeping.versionID(stored.site, stored.version)
+        try rows.forEachPage(of: pageRows) { (first: UInt64, keys: [UInt8]) throws(StoreError) in
+            try insert(clocks.connection, id: id, first: first, keys: keys)
+        }
+        do { return head(try KeyList.tables(stored.keys, in: clocks.catalog)) } catch {
+            throw .corrupt(message: "a key list that was made just now cannot be read: \(error.reason)")
+        }
+    }
+}

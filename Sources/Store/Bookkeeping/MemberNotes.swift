@@ -49,7 +49,7 @@ package final class MemberNotes: Sendable {
     static let query = """
         SELECT actor, address, generation, CASE state WHEN 'alive' THEN 'Alive' WHEN 'suspect' THEN 'Suspect' ELSE 'Down' END, since / 1000,
             datetime(since / 1000, 'unixepoch') || printf('.%03d+00:00', since % 1000)
-        FROM __patina_members WHERE actor IS NOT (\(SelectedTable.ownActor)) ORDER BY actor
+        FROM __patina_members WHERE actor IS NOT (\(SiteTable.ownActor)) ORDER BY actor
         """
 
     /// The row of `__corro_members` for one of `query`.

@@ -11,11 +11,6 @@ enum KeyPages {
     /// Versions of more rows than this have pages.
     static let rowLimit = 1_024
 
-    static let table = """
-        CREATE TABLE __patina_key_pages (id INTEGER NOT NULL, first INTEGER NOT NULL, keys BLOB NOT NULL,
-            PRIMARY KEY (id, first)) WITHOUT ROWID
-        """
-
     /// No table has this id.
     private static let marker: UInt8 = 0
 
@@ -30,20 +25,6 @@ enum KeyPages {
     }
 
     // MARK: Writing
-
-    /// Writes the pages of a version within the open transaction. Its clocks are there already.
-    ///
-    /// - Returns: what the version's row has in the place of the list.
-    static func write(_ stored: StoredVersion, clocks: ClockTables) throws(StoreError) -> [UInt8] {
-        let rows = try VersionRows(stored, clocks: clocks, thin: nil)
-        let id = Bookkeeping.versionID(stored.site, stored.version)
-        try rows.forEachPage(of: pageRows) { (first: UInt64, keys: [UInt8]) throws(StoreError) in
-            try insert(clocks.connection, id: id, first: first, keys: keys)
-        }
-        do { return head(try KeyList.tables(stored.keys, in: clocks.catalog)) } catch {
-            throw .corrupt(message: "a key list that was made just now cannot be read: \(error.reason)")
-        }
-    }
 
     static func insert(_ connection: Connection, id: Int64, first: UInt64, keys: [UInt8]) throws(StoreError) {
         let insert = try connection.statement("INSERT OR REPLACE INTO __patina_key_pages VALUES (?1, ?2, ?3)")

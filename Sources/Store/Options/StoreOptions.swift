@@ -52,7 +52,8 @@ public struct StoreOptions: Sendable {
     public var historyBytes = 64 << 20
     /// How long `__patina_writes` says who wrote what, in whole seconds up to a hundred years; nil: nothing is noted there.
     package var writeLog: Duration?
-    var writeLogEntries = WriteLog.entryLimit
+    /// The number of entries beyond which the oldest are deleted early. Each has about 50 bytes and two names.
+    var writeLogEntries: Int64 = 10_000_000
     /// Nanoseconds since 1970.
     public var wallClock: @Sendable () -> Int64 = systemWallClock
     /// The identity of a database that is created now; nil draws one from the system's randomness. An existing database keeps its own.

@@ -132,3 +132,11 @@ struct TombstoneWindow {
         table.collected = collected
     }
 }
+
+extension TableRetention {
+    /// Nil for a key whose deletions are never forgotten: it merges as always.
+    func window(of key: [Value], at times: TombstoneWindow.Times) throws(StoreError) -> TombstoneWindow? {
+        if let filter, try !filter.mayMatch(key) { return nil }
+        return TombstoneWindow(retention: duration, at: times)
+    }
+}

@@ -3,9 +3,7 @@ import PatinaCore
 
 /// Who wrote how many rows of which table, written with each local version in one commit. It has no values, and belongs to this node alone.
 struct WriteLog {
-    static let table = "__patina_writes"
-    /// Entries of about 50 bytes and two names. Beyond it the oldest go before their time.
-    static let entryLimit: Int64 = 10_000_000
+    static let table = Bookkeeping.writeLogTable
     /// After so many entries twice as many of the oldest are looked at, so that what has become too much shrinks.
     static let pruningInterval: Int64 = 64
 
@@ -19,7 +17,7 @@ struct WriteLog {
 
     let connection: Connection
     let lifetime: Duration
-    var entryLimit = WriteLog.entryLimit
+    let entryLimit: Int64
 
     static func exists(_ connection: Connection) throws(StoreError) -> Bool {
         try connection.integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = '\(table)')") != 0

@@ -92,7 +92,7 @@ final class TombstoneFilter {
                 return TombstoneFilter.changing.contains(String(cString: name).lowercased()) ? SQLITE_DENY : SQLITE_OK
             }, nil)
         do throws(StoreError) {
-            ofKey = (try connection.prepareUncached(query(from: "(SELECT \(boundKey)) AS \(quoted(table + KeyTable.suffix))")), connection)
+            ofKey = (try connection.prepareUncached(query(from: "(SELECT \(boundKey)) AS \(quoted(table + Table.keyTableSuffix))")), connection)
         } catch {
             if error.isPassing { throw error }
         }
@@ -103,7 +103,7 @@ final class TombstoneFilter {
     private func wholeStatement(_ connection: Connection) throws(StoreError) -> PreparedStatement {
         let last = keyColumns.count
         let rows = """
-            (SELECT \(boundKey), ?\(last + 1) AS __crsql_key) AS \(quoted(table + KeyTable.suffix)),
+            (SELECT \(boundKey), ?\(last + 1) AS __crsql_key) AS \(quoted(table + Table.keyTableSuffix)),
             (SELECT ?\(last + 1) AS key, CAST(-1 AS TEXT) AS col_name, ?\(last + 2) AS col_version, ?\(last + 3) AS db_version,
                 ?\(last + 4) AS site_id, ?\(last + 5) AS seq, CAST(?\(last + 6) AS TEXT) AS ts) AS \(quoted(table + "__crsql_clock"))
             """

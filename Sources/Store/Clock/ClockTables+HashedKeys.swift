@@ -1,26 +1,5 @@
 import PatinaCore
 
-/// What stands for the key of a deleted row of which cr-sqlite 0.18 has kept a hash alone: the packed key (NULL, hash), which no row has.
-///
-/// Its tombstone is stored, served and forgotten as any other. Each key that comes later is hashed and compared
-/// (`ClockTables.readDeletion`), and a node that gets such a tombstone looks through the table for the row (`SchemaCleanup`).
-enum HashedKey {
-    static let hashBytes = 10
-    /// The row of `__patina_meta` that is there once the database has had such a tombstone.
-    static let metaKey = "hashed-keys"
-    /// Two columns: NULL, and a blob with one byte for its length.
-    private static let prefix: [UInt8] = [2, 5, 1 << 3 | 4, UInt8(hashBytes)]
-
-    /// cr-sqlite's `hashed_pk` of a packed key.
-    static func hash(of key: [UInt8]) -> [UInt8] {
-        let digest = XXH3.hash128(key)
-        return Array(withUnsafeBytes(of: (digest.high.bigEndian, digest.low.bigEndian)) { Array($0) }.prefix(hashBytes))
-    }
-
-    static func make(hash: [UInt8]) -> [UInt8] { prefix + hash }
-    static func isOne(_ key: [UInt8]) -> Bool { key.count == prefix.count + hashBytes && key.starts(with: prefix) }
-}
-
 extension ClockTables {
     /// The last deletion of a row that is not there, be it known by its key or by a hash of it.
     @inline(__always)

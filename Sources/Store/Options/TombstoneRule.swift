@@ -16,20 +16,6 @@ public struct TombstoneRule: Hashable, Sendable {
     }
 }
 
-/// How a table of the writing connection forgets.
-struct TableRetention {
-    let duration: Duration
-    /// It comes from a `TombstoneRule`, and not from what holds for all tables.
-    var isByRule = false
-    var filter: TombstoneFilter?
-
-    /// Nil for a key whose deletions are never forgotten: it merges as always.
-    func window(of key: [Value], at times: TombstoneWindow.Times) throws(StoreError) -> TombstoneWindow? {
-        if let filter, try !filter.mayMatch(key) { return nil }
-        return TombstoneWindow(retention: duration, at: times)
-    }
-}
-
 extension StoreOptions {
     /// Some table may forget deletions.
     package var forgetsDeletions: Bool { tombstoneRetention != nil || !tombstoneRules.isEmpty }

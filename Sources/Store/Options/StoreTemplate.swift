@@ -18,58 +18,19 @@ public final class StoreTemplate: Sendable {
     /// SQLite's own counter of schema changes in the image.
     let schemaVersion: Int64
 
+    init(
+        image: [UInt8], opened: (bytes: [UInt8], actorPlaces: [Int]), tables: [TableDescription], keyings: [Int64: Keying],
+        schemaVersion: Int64
+    ) {
+        self.image = image
+        self.opened = opened
+        self.tables = tables
+        self.keyings = keyings
+        self.schemaVersion = schemaVersion
+    }
+
     /// The replicated tables, in ascending order.
     public var tableNames: [String] { tables.map(\.name) }
-
-    /// Stands for the actor that each copy gets.
-    private static let nobody = ActorID(high: 0, low: 0)
-    /// The same where its bytes are to be found. They are no UTF-8, so that no schema has them.
-    private static let somebody = ActorID(high: 0xFF70_6174_696E_61FE, low: 0xFD73_6974_6530_31FC)
-
-    /// Throws `StoreError.schema` for what `Store.applySchema` refuses.
-    public init(_ schema: [SchemaFile]) throws(StoreError) {
-        var options = StoreOptions()
-        options.simulated = true
-        options.guardsTables = false
-        options.wallClock = { 0 }
-        options.identity = Self.nobody
-        let store = try Store(.memory(name: StoreLocation.uniqueName("template")), options: options)
-        defer { store.close() }
-        _ = try store.applySchema(schema)
-        while store.needsUpkeep { _ = try store.upkeep() }
-        // Generation 0 says that nobody has opened it.
-        try Bookkeeping.writeMeta(store.connection, "generation", 0)
-        tables = store.catalog.tables.map(\.description)
-        keyings = store.catalog.keyings
-        schemaVersion = store.catalog.schemaVersion
-        image = try Self.pages(of: store.connection)
-        _ = try Self.begin(store.connection, as: Self.somebody)
-        try store.connection.execute("DROP VIEW __patina_unapplied")
-        try store.connection.execute("PRAGMA schema_version = \(schemaVersion)")
-        let bytes = try Self.pages(of: store.connection)
-        opened = (bytes, Self.places(of: Self.somebody.bytes, in: bytes))
-    }
-
-    private static func pages(of connection: Connection) throws(StoreError) -> [UInt8] {
-        var size: Int64 = 0
-        guard let bytes = sqlite3_serialize(connection.handle, "main", &size, 0) else {
-            throw .sqlite(code: SQLITE_NOMEM, message: "the template's pages cannot be copied", sql: nil)
-        }
-        defer { sqlite3_free(bytes) }
-        return Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
-    }
-
-    private static func places(of part: [UInt8], in bytes: [UInt8]) -> [Int] {
-        bytes.withUnsafeBytes { all in
-            guard let base = all.baseAddress else { return [] }
-            var (places, start): ([Int], Int) = ([], 0)
-            while let found = memmem(base + start, all.count - start, part, part.count) {
-                places.append(UnsafeRawPointer(found) - base)
-                start = UnsafeRawPointer(found) - base + part.count
-            }
-            return places
-        }
-    }
 
     /// Makes an untouched copy the database of an actor, opened for the first time. False when it was opened before.
     static func begin(_ connection: Connection, as actor: ActorID) throws(StoreError) -> Bool {

@@ -1,0 +1,135 @@
+import CSQLite
+import PatinaCore
+
+extension Backup {
+    /// Replaces a database by a backup, which stays as it is. No agent may have the database open. A damaged backup is refused with
+    /// `BackupError.unusable` before anything is replaced.
+    ///
+    /// Programs that have the database open for reading see the old rows until the restored ones are committed, all at once; when
+    /// there is no database yet, it appears whole. Interrupted anywhere, the database is what it was, or the restored one.
+    public static func restore(
+        _ backup: String, to database: String, as identity: Identity, progressed: (CopyProgress) -> Void = { _ in }
+    ) throws(BackupError) -> Restoration {
+        guard CopyFile.size(backup) != nil else { throw CopyFile.failure(backup) }
+        guard !CopyFile.isSame(backup, database) else { throw .sameFile(path: backup) }
+        let lock: DatabaseLock?
+        let database = DatabaseFiles.resolved(database)
+        do { lock = try DatabaseLock(path: database) } catch { throw .running(database: database) }
+        return try withExtendedLifetime(lock) { () throws(BackupError) in
+            let before = CopyFile.size(database)
+            let given = try chosen(identity, database, exists: before ?? 0 > 0)
+            let partial = database + ".restoring"
+            guard !["", importedSuffix, BackupTrial.suffix].contains(where: { CopyFile.isSame(backup, partial + $0) }) else {
+                throw .unusable(
+                    path: backup, reason: "this is where a restore puts its copy, and an interrupted one may have left it: rename it first")
+            }
+            CopyFile.remove(partial)
+            do throws(BackupError) {
+                do throws(BackupError) {
+                    try copy(backup: backup, to: partial, progressed)
+                    try inStore { () throws(StoreError) in try BackupTrial.run(partial) }
+                } catch {
+                    if case .store(.corrupt(let reason)) = error { throw .unusable(path: backup, reason: reason) }
+                    throw error
+                }
+                if let given { try give(given, to: partial) }
+                if before ?? 0 > 0 {
+                    try replacePages(of: database, by: partial, progressed)
+                    CopyFile.remove(partial)
+                } else {
+                    // A log without its database is of some other database.
+                    try inStore { () throws(StoreError) in _ = try KeptFiles.moveLog(of: database) }
+                    CopyFile.remove(database)
+                    try CopyFile.rename(partial, to: database, replacing: true)
+                    DatabaseFiles.giveToFolder(database)
+                }
+            } catch {
+                CopyFile.remove(partial)
+                throw error
+            }
+            return Restoration(bytesBefore: before, bytes: CopyFile.size(database) ?? 0, actor: given?.actor)
+        }
+    }
+
+    /// Whether a query finds a row in a restored database. False also when the database lacks the table.
+    package static func hasRows(in database: String, of query: String) -> Bool {
+        guard let connection = try? Connection.beside(.file(database)) else { return false }
+        defer { connection.close() }
+        return (try? connection.integer("SELECT EXISTS (\(query))")) == 1
+    }
+
+    private static let importedSuffix = "-imported"
+
+    /// A backup that Corrosion wrote is taken over first, beside the copy.
+    private static func copy(backup: String, to path: String, _ progressed: (CopyProgress) -> Void) throws(BackupError) {
+        let imported = path + importedSuffix
+        func clear() {
+            CopyFile.remove(imported)
+            CopyFile.remove(imported + ".lock")
+        }
+        clear()
+        defer { clear() }
+        let source = try inStore { () throws(StoreError) in
+            let connection = try Connection(.file(backup), readOnly: true, userStatementLimit: 0)
+            defer { connection.close() }
+            sqlite3_busy_timeout(connection.handle, busyMilliseconds)
+            try connection.checkLogPageSize()
+            guard try DatabaseOrigin(connection) == .corrosion else { return backup }
+            connection.close()
+            _ = try CorrosionImport.run(backup, to: imported, TakeOverSettings())
+            return imported
+        }
+        try copy(.file(source), to: path, progressed)
+    }
+
+    private static func chosen(
+        _ identity: Identity, _ database: String, exists: Bool
+    ) throws(BackupError) -> (actor: ActorID, generation: UInt64)? {
+        func current() throws(BackupError) -> (actor: ActorID, generation: UInt64)? {
+            guard exists else { return nil }
+            return try inStore { () throws(StoreError) in
+                let connection = try Connection(.file(database), readOnly: true, userStatementLimit: 0)
+                defer { connection.close() }
+                return try CopyIdentity.read(connection)
+            }
+        }
+        switch identity {
+        case .fresh: return nil
+        case .ofDatabase:
+            guard let found = try current() else { throw .noIdentity(database: database) }
+            return found
+        case .actor(let actor):
+            // The same actor must not fall back to a generation that its peers have seen. A database that cannot be read tells none.
+            let found = try? current()
+            return (actor, found.map { $0.actor == actor ? $0.generation : 0 } ?? 0)
+        }
+    }
+
+    private static func give(_ identity: (actor: ActorID, generation: UInt64), to path: String) throws(BackupError) {
+        try inStore { () throws(StoreError) in
+            let copy = try Connection(.file(path), readOnly: false, userStatementLimit: 0)
+            defer { copy.close() }
+            try CopyIdentity(connection: copy).give(identity.actor, generation: identity.generation, isRestored: true)
+        }
+    }
+
+    private static func replacePages(
+        of database: String, by path: String, _ progressed: (CopyProgress) -> Void
+    ) throws(BackupError) {
+        try inStore { () throws(StoreError) in
+            let source = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
+            defer { source.close() }
+            let destination = try Connection(.file(database), readOnly: false, userStatementLimit: 0)
+            defer { destination.close() }
+            let lock = try FileLock(destination)
+            defer { lock?.release() }
+            sqlite3_busy_timeout(destination.handle, busyMilliseconds)
+            try destination.execute("PRAGMA journal_mode = WAL")
+            try destination.execute("PRAGMA synchronous = FULL")
+            try PageCopy(from: source, to: destination).run(progressed)
+            // Readers of the old rows may keep the log; the agent cuts it later. They are not waited for.
+            sqlite3_busy_timeout(destination.handle, 0)
+            try? destination.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+        }
+    }
+}

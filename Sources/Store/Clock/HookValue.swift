@@ -48,7 +48,7 @@ enum HookValue {
     }
 
     /// Whether it is `other` that SQLite shows like this (`HookIndexes.oldReadsAsReal`). False in doubt.
-    fileprivate func isSurelyEqual(_ other: HookValue, _ affinity: Affinity) -> Bool {
+    func isSurelyEqual(_ other: HookValue, _ affinity: Affinity) -> Bool {
         guard case .real(let number) = self else { return isEqual(other) }
         // Without a type a column may hold a REAL that is a whole number.
         if case .integer(let whole) = other { return affinity != .blob && whole.magnitude < 1 << 53 && Double(whole) == number }

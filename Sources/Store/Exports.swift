@@ -1,2 +1,3 @@
-// The SQLite layer was released as part of this module, so importing PatinaStore has to provide it.
+// These modules were released as part of PatinaStore, so importing it has to provide them.
 @_exported import PatinaSQLite
+@_exported import PatinaSchema

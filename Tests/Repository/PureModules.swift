@@ -10,7 +10,7 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var rooms: Set<String> = ["Core", "Protocol", "SQLite", "Store", "Feeds", "Sim"]
+        var rooms: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Sim"]
     }
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.

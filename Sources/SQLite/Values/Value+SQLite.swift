@@ -2,6 +2,12 @@ import CSQLite
 import PatinaCore
 
 extension Value {
+    /// Equal in type and in bits; `==` takes 0.0 for -0.0.
+    @inlinable package func isIdentical(to other: Value) -> Bool {
+        if case .real(let number) = self, case .real(let otherNumber) = other { return number.bitPattern == otherNumber.bitPattern }
+        return self == other
+    }
+
     /// The bytes of a text or blob; eight for a number.
     @inlinable package var contentBytes: Int {
         switch self {

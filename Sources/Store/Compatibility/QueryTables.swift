@@ -40,7 +40,7 @@ final class QueryTables {
 
     /// Why a transaction does not find one of these tables; nil when that was not the error.
     static func refusal(of error: StoreError) -> String? {
-        guard let name = missingTable(error), SchemaReader.reservedPart(of: name) != nil else { return nil }
+        guard let name = missingTable(error), ReservedNames.reservedPart(of: name) != nil else { return nil }
         return "table \(name) is not for transactions: it shows what this node knows, and queries can read it"
     }
 

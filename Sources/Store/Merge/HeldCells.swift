@@ -171,11 +171,3 @@ struct HeldCells {
         bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 }
-
-extension Value {
-    /// Equal in type and in bits; `==` takes 0.0 for -0.0.
-    func isIdentical(to other: Value) -> Bool {
-        if case .real(let number) = self, case .real(let otherNumber) = other { return number.bitPattern == otherNumber.bitPattern }
-        return self == other
-    }
-}

@@ -46,7 +46,7 @@ extension Rights {
     private var knowsAllTables: Bool { read == .all || write == .all || follow == .all }
 
     private static func isOfNode(_ table: String) -> Bool {
-        SchemaReader.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
+        ReservedNames.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
     }
 }
 

@@ -140,27 +140,6 @@ final class Catalog {
     }
 }
 
-extension TableShape {
-    /// Everything that is replicated beside the key: neither key nor generated.
-    var replicatedColumns: [ColumnShape] { columns.filter { $0.keyPosition == 0 && $0.kind == .ordinary } }
-
-    var keying: Keying { isWithoutRowid ? .packedKey : isRowidAlias ? .rowidAlias : .rowid }
-
-    func affinity(of column: ColumnShape) -> Affinity { Affinity(declaredType: column.type, strict: isStrict) }
-
-    /// The primary key is the rowid, and a virtual column stands before it.
-    var isKeyBehindVirtual: Bool {
-        isRowidAlias && columns.contains { $0.kind == .virtualGenerated && $0.number < keyColumns[0].number }
-    }
-
-    /// A name of the rowid that no column has taken; nil when there is none left.
-    var rowidName: String? {
-        if isWithoutRowid { return "" }
-        let names = Set(columns.map { $0.name.lowercased() })
-        return ["rowid", "_rowid_", "oid"].first { !names.contains($0) }
-    }
-}
-
 extension Catalog {
     /// Lets go of the compiled statements, so that the connection can close.
     func dropStatements() {
@@ -168,4 +147,9 @@ extension Catalog {
         // unordered: each lets go of its own
         for table in renamed.values { table.statements.drop() }
     }
+}
+
+extension Catalog: ReplicatedTables {
+    func replicatedName(of name: String) -> String? { table(named: name)?.name }
+    func isKnownAsDropped(table: String) -> Bool { dropped.contains(DroppedName(table: table)) }
 }

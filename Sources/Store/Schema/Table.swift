@@ -137,11 +137,15 @@ final class Table {
     var clockTable: String { Self.clockTable(of: name) }
     var tombstoneTable: String { Self.tombstoneTable(of: name) }
 
-    static let reservedInfix = "__patina"
+    static let reservedInfix = ReservedNames.infix
     static func clockTable(of name: String) -> String { name + "__patina_clock" }
     static func tombstoneTable(of name: String) -> String { name + "__patina_tombstone" }
     static let guardInfix = "__patina_guard"
 
     /// How the names of tables begin that `upkeep` clears away.
     static let discardedPrefix = reservedInfix + "_discarded_"
+}
+
+extension TableShape {
+    var keying: Keying { isWithoutRowid ? .packedKey : isRowidAlias ? .rowidAlias : .rowid }
 }

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 extension TableBench {
     /// Makes an index that names a column twice anew, without the second time, which orders nothing. SQLite (3.40.1 and others) finds no

@@ -1,30 +1,31 @@
 import PatinaCore
+import PatinaSQLite
 import Synchronization
 
 /// What schema files declare. Nothing of them is run but CREATE TABLE and CREATE INDEX, in an empty database, one table at a time.
-struct SchemaScript {
-    struct Declaration {
-        var shape: TableShape
-        var file: String
-        var line: Int
+package struct SchemaScript {
+    package struct Declaration {
+        package var shape: TableShape
+        package var file: String
+        package var line: Int
         /// The lines of the columns, by name, where they could be told.
         var columnLines: [String: Int]
         /// The text of each column's definition, by name.
         var columnTexts: [String: String]
 
-        func error(_ message: String, column: String? = nil) -> StoreError {
+        package func error(_ message: String, column: String? = nil) -> StoreError {
             .schema(file: file, line: column.flatMap { columnLines[$0] } ?? line, message: message)
         }
     }
 
     /// In the order of declaration.
-    var tables: [Declaration] = []
+    package var tables: [Declaration] = []
     /// Tables that `DROP TABLE IF EXISTS` names and that no file declares.
-    private(set) var droppedTables: [(name: String, file: String, line: Int)] = []
+    package private(set) var droppedTables: [(name: String, file: String, line: Int)] = []
     /// Where each index was declared, by name.
-    private(set) var indexPlaces: [String: (file: String, line: Int)] = [:]
+    package private(set) var indexPlaces: [String: (file: String, line: Int)] = [:]
     /// Nil when everything is accepted.
-    private(set) var refusal: SchemaRefusal?
+    package private(set) var refusal: SchemaRefusal?
     /// The files with every refused statement rewritten or left out for which that is possible.
     private(set) var mendedFiles: [SchemaFile] = []
 
@@ -33,7 +34,7 @@ struct SchemaScript {
     private static let acceptedLimit = 4
 
     /// Throws `StoreError.refusedSchema` with everything that is wrong.
-    init(_ files: [SchemaFile]) throws(StoreError) {
+    package init(_ files: [SchemaFile]) throws(StoreError) {
         if let known = Self.accepted.withLock({ $0.first { $0.files == files }?.script }) {
             self = known
             return
@@ -45,7 +46,7 @@ struct SchemaScript {
     }
 
     /// Takes files that are refused too.
-    static func judge(_ files: [SchemaFile]) throws(StoreError) -> SchemaScript { try SchemaScript(judging: files) }
+    package static func judge(_ files: [SchemaFile]) throws(StoreError) -> SchemaScript { try SchemaScript(judging: files) }
 
     private init(judging files: [SchemaFile]) throws(StoreError) {
         let bench = try TableBench()

@@ -1,8 +1,9 @@
 import PatinaCore
+import PatinaSQLite
 
 /// What SQLite knows of the tables of a database. The list of all tables and indexes is read once, because SQLite finds a name in it by
 /// looking at each entry. True until the schema changes.
-final class SchemaListing {
+package final class SchemaListing {
     private struct Entry {
         let name: String
         let sql: String
@@ -19,19 +20,19 @@ final class SchemaListing {
     private let foreignKeys: PreparedStatement
 
     /// - Parameter only: the one table that will be asked about; nil for all.
-    init(_ connection: Connection, only: String? = nil) throws(StoreError) {
+    package init(_ connection: Connection, only: String? = nil) throws(StoreError) {
         columns = try connection.prepareUncached("SELECT cid, name, type, \"notnull\", dflt_value, pk, hidden FROM pragma_table_xinfo(?1)")
         indexesOfTable = try connection.prepareUncached(
             """
             SELECT name, "unique", origin, (SELECT group_concat(coll) FROM pragma_index_xinfo(l.name) WHERE key = 1),
                 (SELECT group_concat(lower(name) || ' ' || coll || ' ' || "desc") FROM pragma_index_xinfo(l.name) WHERE key = 1)
-            FROM pragma_index_list(?1) AS l WHERE instr(name, '\(Table.reservedInfix)') = 0 ORDER BY name
+            FROM pragma_index_list(?1) AS l WHERE instr(name, '\(ReservedNames.infix)') = 0 ORDER BY name
             """)
         foreignKeys = try connection.prepareUncached("SELECT count(*) FROM pragma_foreign_key_list(?1)")
         let entries = try connection.prepareUncached(
             """
             SELECT type, name, tbl_name, sql FROM sqlite_schema
-            WHERE type <> 'view' AND sql IS NOT NULL AND (type <> 'trigger' OR instr(name, '\(Table.reservedInfix)') = 0)
+            WHERE type <> 'view' AND sql IS NOT NULL AND (type <> 'trigger' OR instr(name, '\(ReservedNames.infix)') = 0)
             \(only == nil ? "" : "AND tbl_name = ?1 COLLATE NOCASE") ORDER BY type = 'trigger'
             """)
         if let only { try entries.bind(1, text: only) }
@@ -54,7 +55,7 @@ final class SchemaListing {
     }
 
     /// The shape of a table, under the name that it has there; nil when there is none of that name.
-    func shape(of table: String) throws(StoreError) -> TableShape? {
+    package func shape(of table: String) throws(StoreError) -> TableShape? {
         guard let entry = tables[folded(table)] else { return nil }
         try foreignKeys.bind(1, text: entry.name)
         let hasForeignKey = try foreignKeys.step() && foreignKeys.integer(0) > 0
@@ -86,5 +87,5 @@ final class SchemaListing {
 
 extension Connection {
     /// The shape of one table of the main database; nil when there is none of that name. For many, ask a `SchemaListing`.
-    func shape(of table: String) throws(StoreError) -> TableShape? { try SchemaListing(self, only: table).shape(of: table) }
+    package func shape(of table: String) throws(StoreError) -> TableShape? { try SchemaListing(self, only: table).shape(of: table) }
 }

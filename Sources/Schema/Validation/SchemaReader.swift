@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// A declared table with its indexes, before it is judged.
 struct TableDraft {
@@ -99,18 +100,11 @@ struct SchemaReader {
     /// Refuses names that only replication uses. They come along in dumps of databases that were replicated.
     private mutating func isReserved(_ place: Place) -> Bool {
         let statement = faults.statement(place)
-        guard let part = Self.reservedPart(of: statement.name) else { return false }
+        guard let part = ReservedNames.reservedPart(of: statement.name) else { return false }
         let what = statement.kind == .createTable ? "table" : "index"
         faults.refuse(place, "\(what) '\(statement.name)': names with \(part) are reserved; remove it, or choose another name")
         faults.remove(place)
         return true
-    }
-
-    /// What makes a name one of replication's; nil when anybody may use it.
-    static func reservedPart(of name: String) -> String? {
-        let name = folded(name)
-        let prefix = ["__corro", "crsql"].first { name.hasPrefix($0) }
-        return prefix ?? ["__crsql_", Table.reservedInfix].first { name.contains($0) }
     }
 
     // MARK: Statements

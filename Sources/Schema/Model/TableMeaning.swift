@@ -1,9 +1,11 @@
+import PatinaSQLite
+
 /// What a CREATE TABLE says, in a form in which texts are equal that mean the same to SQLite: whatever their blanks, comments, quotes,
 /// letter case, the order of their clauses, and whether a constraint stands with its column or behind all of them.
-struct TableMeaning {
-    struct Column {
+package struct TableMeaning {
+    package struct Column {
         /// The declared type, as words.
-        var type: [String] = []
+        package var type: [String] = []
         var collation = "binary"
         /// What NOT NULL says about conflicts; empty for what SQLite does by itself.
         var notNullConflict: [String] = []
@@ -12,17 +14,17 @@ struct TableMeaning {
     }
 
     /// By folded name.
-    private(set) var columns: [String: Column] = [:]
+    package private(set) var columns: [String: Column] = [:]
     /// Constraints of the table and of its columns, but for those in `Column`.
     private(set) var constraints: [[String]] = []
     /// Those of them that are neither a CHECK nor a foreign key.
-    private(set) var keys: [[String]] = []
+    package private(set) var keys: [[String]] = []
 
     private let names: Set<String>
 
-    var hasAutoincrement: Bool { keys.contains { $0.contains("autoincrement") } }
+    package var hasAutoincrement: Bool { keys.contains { $0.contains("autoincrement") } }
 
-    init(_ shape: TableShape) {
+    package init(_ shape: TableShape) {
         names = Set(shape.columns.map { folded($0.name) })
         let text = Array(shape.sql.utf8)
         for definition in TableSyntax(text).definitions {
@@ -102,7 +104,7 @@ struct TableMeaning {
 
 extension IndexShape {
     /// Equal for indexes that mean the same. That depends on the table: a word in double quotes is a string unless a column has that name.
-    func meaning(in table: TableShape) -> [String] {
+    package func meaning(in table: TableShape) -> [String] {
         let names = Set(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
         return TableMeaning.words(of: Array((sql ?? "").utf8), names: names)
     }

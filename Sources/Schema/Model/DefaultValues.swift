@@ -1,20 +1,21 @@
 import CSQLite
 import PatinaCore
+import PatinaSQLite
 
 /// What a column holds in rows in which it was never written: the same on every node, whenever that got the row or the column.
-struct ColumnDefault: Hashable {
+package struct ColumnDefault: Hashable {
     /// NULL where there is no DEFAULT clause.
-    var value: Value
+    package var value: Value
     /// SQLite may find another value whenever it evaluates the clause (a time, a random number): whoever makes a row on behalf of others
     /// has to write `value` into it.
-    var varies: Bool
+    package var varies: Bool
 
-    static let null = ColumnDefault(value: .null, varies: false)
+    package static let null = ColumnDefault(value: .null, varies: false)
 }
 
 /// Finds out the values of DEFAULT clauses by asking SQLite, in a scratch database whose clock stands at 1970-01-01 00:00:00. A clause
 /// that depends on chance counts as NULL, or as '', 0 or x'' in a column that is NOT NULL.
-final class DefaultValues {
+package final class DefaultValues {
     private struct Clause: Hashable {
         let text: String
         let affinity: Affinity
@@ -32,9 +33,11 @@ final class DefaultValues {
     /// Made when it is first needed.
     private var scratch: Connection?
 
+    package init() {}
+
     deinit { scratch?.close() }
 
-    func value(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> ColumnDefault {
+    package func value(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> ColumnDefault {
         guard let clause = Clause(column, in: shape) else { return .null }
         if let found = known[clause] { return found }
         let found = try find(clause)
@@ -44,7 +47,7 @@ final class DefaultValues {
 
     /// What the table shows for a record that was stored before the column was added. SQLite does not evaluate the default for such a
     /// record: it converts the text of a literal, and reads NULL for other expressions. So this may differ from `value(of:in:)`.
-    func shortRecordValue(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> Value {
+    package func shortRecordValue(of column: ColumnShape, in shape: TableShape) throws(StoreError) -> Value {
         guard let clause = Clause(column, in: shape) else { return .null }
         if let found = knownOfShortRecords[clause] { return found }
         let found = try probe(
@@ -56,7 +59,7 @@ final class DefaultValues {
     }
 
     /// True when records may lack the column: they then read as its default, in this SQLite and in any other that may open the file.
-    func suitsShortRecords(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
+    package func suitsShortRecords(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
         guard let clause = Clause(column, in: shape) else { return true }
         guard DefaultExpression(clause.text).isLiteral else { return false }
         let inserted = try value(of: column, in: shape).value
@@ -70,7 +73,7 @@ final class DefaultValues {
     }
 
     /// True when the default is another value each time, also within one statement.
-    func isMadeUp(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
+    package func isMadeUp(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
         guard let text = column.defaultText else { return false }
         let expression = DefaultExpression(text)
         return expression.callsFunctions ? try isRandom(expression.text) : false
@@ -180,7 +183,7 @@ struct DefaultExpression {
 
 extension Value {
     /// The value as SQL text.
-    var literal: String {
+    package var literal: String {
         switch self {
         case .null: "NULL"
         case .integer(let number): number == .min ? "(-9223372036854775807 - 1)" : "\(number)"
@@ -193,7 +196,7 @@ extension Value {
 
 extension Affinity {
     /// A type that SQLite gives this affinity.
-    var typeName: String {
+    package var typeName: String {
         switch self {
         case .integer: "INTEGER"
         case .text: "TEXT"

@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// An empty database to try things out in, one table at a time: what that costs does not depend on how many tables a schema has.
 struct TableBench {

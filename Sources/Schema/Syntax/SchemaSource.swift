@@ -1,3 +1,5 @@
+import PatinaSQLite
+
 /// A schema file cut into statements.
 struct SchemaSource {
     let path: String

@@ -1,3 +1,5 @@
+import PatinaSQLite
+
 /// A character that web pages and word processors put in the place of a space, a quote or other ASCII punctuation. SQLite reads every
 /// non-ASCII character as a letter, so outside quotes and comments it would silently become part of a name or a default.
 struct Lookalike {

@@ -1,14 +1,3 @@
-/// A schema file: SQL text and the path that errors name.
-public struct SchemaFile: Hashable, Sendable {
-    public var path: String
-    public var text: String
-
-    public init(path: String, text: String) {
-        self.path = path
-        self.text = text
-    }
-}
-
 /// What applying schema files changed. Names are sorted.
 public struct SchemaReport: Hashable, Sendable {
     public var createdTables: [String] = []

@@ -1,5 +1,6 @@
 import CSQLite
 import PatinaCore
+import PatinaSQLite
 
 /// Finds out whether a row of defaults can exist in a table. Merging needs that: parts of a row may arrive before others.
 ///
@@ -103,18 +104,4 @@ struct DefaultRow {
         case .text, .numeric, .blob: text
         }
     }
-}
-
-extension Connection {
-    /// Runs `body` while SQLite refuses to build a value or a record of more than `bytes`.
-    func limitingValues<Result>(to bytes: Int, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
-        let former = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(clamping: bytes))
-        defer { sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, former) }
-        return try body()
-    }
-}
-
-extension StoreError {
-    /// A value or a record exceeds the limit of the connection.
-    var isTooBig: Bool { if case .sqlite(SQLITE_TOOBIG, _, _) = self { true } else { false } }
 }

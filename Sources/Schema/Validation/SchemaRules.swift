@@ -1,5 +1,6 @@
 import CSQLite
 import PatinaCore
+import PatinaSQLite
 
 /// What a table must be like to be replicated; `docs/guides/schemas.md` says why. Finds what is not so, and mends the text where that is
 /// possible.

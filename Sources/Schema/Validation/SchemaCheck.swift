@@ -1,3 +1,5 @@
+import PatinaSQLite
+
 /// What Patina makes of schema files, found out without a database and without an agent.
 public struct SchemaCheck: Sendable {
     /// A declared table.

@@ -1,54 +1,56 @@
+import PatinaSQLite
+
 /// Where the parts of a CREATE TABLE stand in its text. Understands every text that SQLite accepts; of others it makes what it can.
-struct TableSyntax {
+package struct TableSyntax {
     /// A constraint of a column or of the table, with the name that CONSTRAINT gives it and with its conflict clause.
-    struct Clause {
-        enum Kind {
+    package struct Clause {
+        package enum Kind {
             case primaryKey, unique, notNull, null, check, defaultValue, collation, references, foreignKey, generated, other
         }
 
-        var kind: Kind
-        var range: Range<Int>
+        package var kind: Kind
+        package var range: Range<Int>
         /// The word that says what it is, such as UNIQUE.
-        var keyword: Range<Int>
+        package var keyword: Range<Int>
         /// Of a key of the table: what stands between its parentheses.
-        var items: [Item] = []
+        package var items: [Item] = []
         /// True when it has an ON CONFLICT clause.
         var hasConflictClause = false
     }
 
     /// A part of a key: a column, perhaps with collation and order, or an expression.
-    struct Item {
-        var range: Range<Int>
+    package struct Item {
+        package var range: Range<Int>
         /// Nil for an expression.
-        var column: String?
+        package var column: String?
     }
 
     /// An entry between the outer parentheses.
-    struct Definition {
+    package struct Definition {
         /// Nil for constraints of the table.
-        var column: String?
-        var range: Range<Int>
+        package var column: String?
+        package var range: Range<Int>
         /// Of a column: the end of its name and type.
         var typeEnd: Int
-        var clauses: [Clause]
+        package var clauses: [Clause]
         /// The comma that follows.
         var comma: Range<Int>?
     }
 
     /// The table's name, as SQLite reads it.
-    private(set) var name = ""
+    package private(set) var name = ""
     /// Its place, a schema's name before it included.
-    private(set) var nameRange = 0..<0
-    private(set) var definitions: [Definition] = []
+    package private(set) var nameRange = 0..<0
+    package private(set) var definitions: [Definition] = []
     /// Right behind the parenthesis that opens the definitions.
-    private(set) var start = 0
+    package private(set) var start = 0
     /// The parenthesis that closes them.
-    private(set) var end = 0
+    package private(set) var end = 0
 
     private let scanner: SQLScanner
     private let tokens: [SQLScanner.Token]
 
-    init(_ text: [UInt8]) {
+    package init(_ text: [UInt8]) {
         scanner = SQLScanner(text)
         tokens = SQLScanner.tokens(of: text)
         guard let open = tokens.firstIndex(where: { $0.kind == .symbol(UInt8(ascii: "(")) }) else { return }
@@ -75,7 +77,7 @@ struct TableSyntax {
         end = text.count
     }
 
-    func definition(of column: String) -> Definition? { definitions.first { $0.column == column } }
+    package func definition(of column: String) -> Definition? { definitions.first { $0.column == column } }
 
     private mutating func readName(before open: Int) {
         guard var index = tokens[..<open].firstIndex(where: { $0.kind == .word && scanner.text(of: $0) == "TABLE" }) else { return }

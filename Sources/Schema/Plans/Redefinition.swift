@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// The text of a declaration that can replace the text of an existing table while its records and indexes stay as they are.
 ///
@@ -9,11 +10,11 @@ import PatinaCore
 /// 2. NOT NULL is removed, or gets another conflict clause.
 /// 3. A type or a literal default is written differently, and has the same affinity or value.
 /// 4. An ordinary column is appended whose default is read correctly from records that lack it.
-struct Redefinition {
-    let text: String
+package struct Redefinition {
+    package let text: String
 
     /// Nil when the table has to be rebuilt.
-    init?(of present: TableShape, as declared: TableShape) throws(StoreError) {
+    package init?(of present: TableShape, as declared: TableShape) throws(StoreError) {
         let (before, after, defaults) = (TableMeaning(present), TableMeaning(declared), DefaultValues())
         guard declared.columns.count >= present.columns.count, before.keys == after.keys,
             Self.ownIndexes(present) == Self.ownIndexes(declared)

@@ -1,11 +1,20 @@
 import PatinaCore
+import PatinaSQLite
 
 /// What SQLite does to a value that is stored in a column. Source: sqlite.org/datatype3.html, section 3.1.
-enum Affinity {
+@usableFromInline package enum Affinity: Hashable, Sendable {
     case integer, text, blob, real, numeric
 
+    /// Written out because the synthesized operator is not inlined into the store, which compares affinities for every captured value.
+    @inlinable package static func == (left: Affinity, right: Affinity) -> Bool {
+        switch (left, right) {
+        case (.integer, .integer), (.text, .text), (.blob, .blob), (.real, .real), (.numeric, .numeric): true
+        default: false
+        }
+    }
+
     /// `declaredType` as written after the column's name; empty when there is none. `strict` for a STRICT table.
-    init(declaredType: String, strict: Bool) {
+    package init(declaredType: String, strict: Bool) {
         let type = declaredType.uppercased()
         if type.contains("INT") {
             self = .integer
@@ -21,7 +30,7 @@ enum Affinity {
     }
 
     /// True when SQLite stores the value in such a column as it is. `Tests/Store/AffinityTests.swift` asks SQLite itself.
-    func keepsUnchanged(_ value: Value) -> Bool {
+    @inlinable package func keepsUnchanged(_ value: Value) -> Bool {
         switch value {
         case .null, .blob: true
         case .integer: keepsIntegers
@@ -30,13 +39,13 @@ enum Affinity {
         }
     }
 
-    var keepsIntegers: Bool { self != .text && self != .real }
+    @inlinable package var keepsIntegers: Bool { self != .text && self != .real }
 
     /// Whether a key that is stored as this REAL is the same to SQLite as an integer that could be stored as well. Without a type that is
     /// each whole number; with a numeric one -2^63, the only one that is not converted.
-    func confuses(key number: Double) -> Bool { self == .blob ? Int64(exactly: number) != nil : keepsIntegers && number == -0x1p63 }
+    @inlinable package func confuses(key number: Double) -> Bool { self == .blob ? Int64(exactly: number) != nil : keepsIntegers && number == -0x1p63 }
 
-    func keepsUnchanged(_ number: Double) -> Bool {
+    @inlinable package func keepsUnchanged(_ number: Double) -> Bool {
         switch self {
         case .blob: true
         // Whole numbers lie there as integers, which have no negative zero.
@@ -49,10 +58,10 @@ enum Affinity {
     }
 
     /// Stops at the first byte that no number has, which mostly is the first.
-    func keepsUnchanged(text: UnsafeRawBufferPointer) -> Bool { self == .text || self == .blob || !Self.isNumber(text) }
+    @inlinable package func keepsUnchanged(text: UnsafeRawBufferPointer) -> Bool { self == .text || self == .blob || !Self.isNumber(text) }
 
     /// True for text that SQLite takes for a number: blanks, a sign, digits with a point among or beside them, an exponent, blanks.
-    private static func isNumber(_ text: UnsafeRawBufferPointer) -> Bool {
+    @usableFromInline static func isNumber(_ text: UnsafeRawBufferPointer) -> Bool {
         var position = 0
         func byte() -> UInt8 { position < text.count ? text[position] : 0 }
         func skipBlanks() { while byte() == 32 || (9...13).contains(byte()) { position += 1 } }

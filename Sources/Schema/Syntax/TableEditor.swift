@@ -1,26 +1,28 @@
+import PatinaSQLite
+
 /// Changes parts of a CREATE TABLE and leaves all other text as it is, comments and layout included.
-struct TableEditor {
-    let syntax: TableSyntax
+package struct TableEditor {
+    package let syntax: TableSyntax
     private let text: [UInt8]
     private var edits: [(range: Range<Int>, text: String)] = []
     /// Entries that go, by their place in `syntax.definitions`.
     private var removed: Set<Int> = []
 
-    init(_ text: [UInt8]) {
+    package init(_ text: [UInt8]) {
         self.text = text
         syntax = TableSyntax(text)
     }
 
-    var isUnchanged: Bool { edits.isEmpty && removed.isEmpty }
+    package var isUnchanged: Bool { edits.isEmpty && removed.isEmpty }
 
-    func text(in range: Range<Int>) -> String { String(decoding: text[range], as: UTF8.self) }
+    package func text(in range: Range<Int>) -> String { String(decoding: text[range], as: UTF8.self) }
 
-    mutating func insert(_ new: String, at offset: Int) { edits.append((offset..<offset, new)) }
+    package mutating func insert(_ new: String, at offset: Int) { edits.append((offset..<offset, new)) }
 
-    mutating func replace(_ range: Range<Int>, by new: String) { edits.append((range, new)) }
+    package mutating func replace(_ range: Range<Int>, by new: String) { edits.append((range, new)) }
 
     /// Takes a constraint away, and the whole entry if there is nothing else in it.
-    mutating func remove(clause: Int, ofDefinition index: Int) {
+    package mutating func remove(clause: Int, ofDefinition index: Int) {
         let definition = syntax.definitions[index]
         if definition.column == nil, definition.clauses.count == 1 {
             removed.insert(index)
@@ -30,12 +32,12 @@ struct TableEditor {
     }
 
     /// Adds a column before all others, or a constraint of the table behind them.
-    mutating func add(column: String) {
+    package mutating func add(column: String) {
         guard let first = syntax.definitions.first else { return }
         insert(column + "," + separator, at: first.range.lowerBound)
     }
 
-    mutating func add(constraint: String) {
+    package mutating func add(constraint: String) {
         guard let last = syntax.definitions.last else { return }
         insert("," + separator + constraint, at: last.range.upperBound)
     }
@@ -57,7 +59,7 @@ struct TableEditor {
 
     // MARK: The outcome
 
-    func result() -> [UInt8] {
+    package func result() -> [UInt8] {
         var all = edits
         let kept = syntax.definitions.indices.last { !removed.contains($0) }
         for (index, definition) in syntax.definitions.enumerated() {

@@ -1,47 +1,48 @@
 import PatinaCore
+import PatinaSQLite
 
 /// What has to be done to a database so that it has the declared tables. What would lose data is planned only when it is allowed.
-struct SchemaPlan {
-    struct TablePlan {
-        var table: SchemaScript.Declaration
+package struct SchemaPlan {
+    package struct TablePlan {
+        package var table: SchemaScript.Declaration
         /// Nil when there is no such table yet.
-        var change: TableChange?
+        package var change: TableChange?
         /// The table is there, without clocks: its rows become one local version.
-        var isAdopted = false
-        var droppedIndexes: [IndexShape] = []
-        var createdIndexes: [IndexShape] = []
-        var allowsDestruction = false
+        package var isAdopted = false
+        package var droppedIndexes: [IndexShape] = []
+        package var createdIndexes: [IndexShape] = []
+        package var allowsDestruction = false
         /// Some rows do not fit the new definition as they are. They show defaults, and what was written is held; or they are named.
-        var movesRowByRow = false
+        package var movesRowByRow = false
 
         /// What to do about a row that does not fit; nil when it shows defaults.
-        var adviceForRows: String? {
+        package var adviceForRows: String? {
             if allowsDestruction { return nil }
             let change = "change the row first"
             return isAdopted ? change : "\(change); or, to show defaults in place of what does not fit, \(TableChange.advice)"
         }
 
-        var isEmpty: Bool { change?.isEmpty == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
+        package var isEmpty: Bool { change?.isEmpty == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
 
         /// Nothing but the places of columns changes.
-        var movesColumnsAlone: Bool { change?.changesOrderAlone == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
+        package var movesColumnsAlone: Bool { change?.changesOrderAlone == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
     }
 
     /// Only tables that need something.
-    var tables: [TablePlan] = []
+    package var tables: [TablePlan] = []
     /// Replicated tables that go.
-    private(set) var droppedTables: [String] = []
+    package private(set) var droppedTables: [String] = []
     /// Tables that the files say are dropped and that are not here: changes of peers for them are left out from now on.
-    private(set) var foregoneTables: [String] = []
+    package private(set) var foregoneTables: [String] = []
 
-    var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
+    package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
 
-    init(_ script: SchemaScript, _ connection: Connection, _ catalog: Catalog, allowDestructive: Bool) throws(StoreError) {
+    package init(_ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool) throws(StoreError) {
         let listing = try SchemaListing(connection)
         let defaults = DefaultValues()
         for table in script.tables {
             let plan = try Self.plan(
-                table, try listing.shape(of: table.shape.name), defaults, isReplicated: catalog.table(named: table.shape.name) != nil,
+                table, try listing.shape(of: table.shape.name), defaults, isReplicated: catalog.replicatedName(of: table.shape.name) != nil,
                 allowDestructive: allowDestructive)
             if !plan.isEmpty { tables.append(plan) }
         }
@@ -89,14 +90,14 @@ struct SchemaPlan {
     }
 
     private mutating func drop(
-        _ dropped: (name: String, file: String, line: Int), _ listing: SchemaListing, _ catalog: Catalog, allowDestructive: Bool
+        _ dropped: (name: String, file: String, line: Int), _ listing: SchemaListing, _ catalog: any ReplicatedTables, allowDestructive: Bool
     ) throws(StoreError) {
         func error(_ message: String) -> StoreError { .schema(file: dropped.file, line: dropped.line, message: message) }
-        guard let table = catalog.table(named: dropped.name) else {
+        guard let name = catalog.replicatedName(of: dropped.name) else {
             guard try listing.shape(of: dropped.name) == nil else {
                 throw error("won't drop table '\(dropped.name)': it is not replicated; drop it with sqlite3")
             }
-            if !catalog.dropped.contains(DroppedName(table: dropped.name)) { foregoneTables.append(dropped.name) }
+            if !catalog.isKnownAsDropped(table: dropped.name) { foregoneTables.append(dropped.name) }
             return
         }
         guard allowDestructive else {
@@ -104,6 +105,14 @@ struct SchemaPlan {
                 "won't drop table without the destructive flag set (table: '\(dropped.name)'): to lose its data here, \(TableChange.advice)"
             )
         }
-        if !droppedTables.contains(table.name) { droppedTables.append(table.name) }
+        if !droppedTables.contains(name) { droppedTables.append(name) }
     }
+}
+
+/// What a `SchemaPlan` has to know about the replication state of a database. The store's catalog provides it.
+package protocol ReplicatedTables {
+    /// The stored name of the replicated table with this name, ignoring case; nil if there is none.
+    func replicatedName(of table: String) -> String?
+    /// Whether the table is already recorded as dropped.
+    func isKnownAsDropped(table: String) -> Bool
 }

@@ -1,28 +1,29 @@
 import PatinaCore
+import PatinaSQLite
 
 /// What has to be done to a table so that it is as it is declared.
-struct TableChange {
-    let present: TableShape
+package struct TableChange {
+    package let present: TableShape
     /// Columns that go, under their present names.
-    private(set) var dropped: [String] = []
+    package private(set) var dropped: [String] = []
     /// Columns that change, under their declared names.
-    private(set) var changed: [String] = []
+    package private(set) var changed: [String] = []
     /// Of the changed columns those that hold another default in rows in which they were never written.
-    private(set) var redefaulted: [String] = []
+    package private(set) var redefaulted: [String] = []
     /// Of the changed columns those that may not store every value as it was.
-    private(set) var converted: [String] = []
-    private(set) var added: [ColumnShape] = []
+    package private(set) var converted: [String] = []
+    package private(set) var added: [ColumnShape] = []
     /// Constraints change that belong to no single column.
-    private(set) var changesConstraints = false
+    package private(set) var changesConstraints = false
     /// Columns that both have stand in another order: INSERT without names and SELECT * go by it, so it has to be the same on all nodes.
-    private(set) var changesOrder = false
+    package private(set) var changesOrder = false
 
-    var isEmpty: Bool { !changesOrder && changesNothingElse }
+    package var isEmpty: Bool { !changesOrder && changesNothingElse }
     var changesOrderAlone: Bool { changesOrder && changesNothingElse }
     private var changesNothingElse: Bool { dropped.isEmpty && changed.isEmpty && added.isEmpty && !changesConstraints }
 
     /// Refuses what cannot be done, and what would lose data unless that is allowed.
-    init(_ table: SchemaScript.Declaration, _ present: TableShape, _ defaults: DefaultValues, allowDestructive: Bool) throws(StoreError) {
+    package init(_ table: SchemaScript.Declaration, _ present: TableShape, _ defaults: DefaultValues, allowDestructive: Bool) throws(StoreError) {
         self.present = present
         let (declared, before, after) = (table.shape, TableMeaning(present), TableMeaning(table.shape))
         try Self.checkKey(table, present)
@@ -77,7 +78,7 @@ struct TableChange {
                 "won't change the type of primary key column '\(new.name)' of table '\(name)' from '\(old.type)' to '\(new.type)': "
                     + newTableAdvice, column: new.name)
         }
-        guard table.shape.keying == present.keying, table.shape.isStrict == present.isStrict else {
+        guard table.shape.isWithoutRowid == present.isWithoutRowid, table.shape.isRowidAlias == present.isRowidAlias, table.shape.isStrict == present.isStrict else {
             throw table.error(
                 """
                 won't change whether table '\(name)' is STRICT or WITHOUT ROWID, or what its primary key is made of: \(newTableAdvice)

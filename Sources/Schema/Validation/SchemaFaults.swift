@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// Gathers what is wrong in schema files, and what has to stand there instead.
 struct SchemaFaults {

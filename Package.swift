@@ -42,7 +42,8 @@ let package = Package(
         .target(
             name: "PatinaSchema", dependencies: ["PatinaCore", "PatinaSQLite", "CSQLite"], path: "Sources/Schema", swiftSettings: strict),
         .target(
-            name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "CSQLite"], path: "Sources/Store",
+            name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "CSQLite"],
+            path: "Sources/Store",
             swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.

@@ -43,7 +43,9 @@ import PatinaSQLite
 
     /// Whether a key that is stored as this REAL is the same to SQLite as an integer that could be stored as well. Without a type that is
     /// each whole number; with a numeric one -2^63, the only one that is not converted.
-    @inlinable package func confuses(key number: Double) -> Bool { self == .blob ? Int64(exactly: number) != nil : keepsIntegers && number == -0x1p63 }
+    @inlinable package func confuses(key number: Double) -> Bool {
+        self == .blob ? Int64(exactly: number) != nil : keepsIntegers && number == -0x1p63
+    }
 
     @inlinable package func keepsUnchanged(_ number: Double) -> Bool {
         switch self {

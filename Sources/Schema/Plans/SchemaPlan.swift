@@ -25,7 +25,9 @@ package struct SchemaPlan {
         package var isEmpty: Bool { change?.isEmpty == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
 
         /// Nothing but the places of columns changes.
-        package var movesColumnsAlone: Bool { change?.changesOrderAlone == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
+        package var movesColumnsAlone: Bool {
+            change?.changesOrderAlone == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty
+        }
     }
 
     /// Only tables that need something.
@@ -37,7 +39,9 @@ package struct SchemaPlan {
 
     package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
 
-    package init(_ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool) throws(StoreError) {
+    package init(_ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool)
+        throws(StoreError)
+    {
         let listing = try SchemaListing(connection)
         let defaults = DefaultValues()
         for table in script.tables {
@@ -90,7 +94,8 @@ package struct SchemaPlan {
     }
 
     private mutating func drop(
-        _ dropped: (name: String, file: String, line: Int), _ listing: SchemaListing, _ catalog: any ReplicatedTables, allowDestructive: Bool
+        _ dropped: (name: String, file: String, line: Int), _ listing: SchemaListing, _ catalog: any ReplicatedTables,
+        allowDestructive: Bool
     ) throws(StoreError) {
         func error(_ message: String) -> StoreError { .schema(file: dropped.file, line: dropped.line, message: message) }
         guard let name = catalog.replicatedName(of: dropped.name) else {

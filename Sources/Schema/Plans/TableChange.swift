@@ -23,7 +23,9 @@ package struct TableChange {
     private var changesNothingElse: Bool { dropped.isEmpty && changed.isEmpty && added.isEmpty && !changesConstraints }
 
     /// Refuses what cannot be done, and what would lose data unless that is allowed.
-    package init(_ table: SchemaScript.Declaration, _ present: TableShape, _ defaults: DefaultValues, allowDestructive: Bool) throws(StoreError) {
+    package init(_ table: SchemaScript.Declaration, _ present: TableShape, _ defaults: DefaultValues, allowDestructive: Bool)
+        throws(StoreError)
+    {
         self.present = present
         let (declared, before, after) = (table.shape, TableMeaning(present), TableMeaning(table.shape))
         try Self.checkKey(table, present)
@@ -78,7 +80,9 @@ package struct TableChange {
                 "won't change the type of primary key column '\(new.name)' of table '\(name)' from '\(old.type)' to '\(new.type)': "
                     + newTableAdvice, column: new.name)
         }
-        guard table.shape.isWithoutRowid == present.isWithoutRowid, table.shape.isRowidAlias == present.isRowidAlias, table.shape.isStrict == present.isStrict else {
+        guard table.shape.isWithoutRowid == present.isWithoutRowid, table.shape.isRowidAlias == present.isRowidAlias,
+            table.shape.isStrict == present.isStrict
+        else {
             throw table.error(
                 """
                 won't change whether table '\(name)' is STRICT or WITHOUT ROWID, or what its primary key is made of: \(newTableAdvice)

@@ -137,7 +137,7 @@ final class Table {
     var clockTable: String { Self.clockTable(of: name) }
     var tombstoneTable: String { Self.tombstoneTable(of: name) }
 
-    static let reservedInfix = "__patina"
+    static let reservedInfix = ReservedNames.infix
     static func clockTable(of name: String) -> String { name + "__patina_clock" }
     static func tombstoneTable(of name: String) -> String { name + "__patina_tombstone" }
     static let guardInfix = "__patina_guard"
@@ -150,4 +150,8 @@ final class Table {
 
     /// Appended to a table's name, it names cr-sqlite's table of primary keys.
     static let keyTableSuffix = "__crsql_pks"
+}
+
+extension TableShape {
+    var keying: Keying { isWithoutRowid ? .packedKey : isRowidAlias ? .rowidAlias : .rowid }
 }

@@ -69,3 +69,8 @@ struct SQLiteHabits: Hashable {
         guard trial.isThreadSafe else { throw refuse("it was built for a single thread") }
     }
 }
+
+extension HookNumbering {
+    /// Throws when this SQLite numbers columns in a way that is not known.
+    init(_ shape: TableShape) throws(StoreError) { self.init(shape, try SQLiteHabits.ofLibrary().hook) }
+}

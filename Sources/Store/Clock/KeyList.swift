@@ -190,3 +190,11 @@ enum KeyList {
         }
     }
 }
+
+extension Catalog {
+    /// Whether the rows that a version lists, or the tables where it has pages, include a lost one.
+    func listsLost(_ keys: [UInt8]) -> Bool {
+        guard !lost.isEmpty, let tables = try? KeyList.tables(keys, in: self) else { return false }
+        return tables.contains { lost.contains($0) }
+    }
+}

@@ -1,13 +1,6 @@
 import CSQLite
 import PatinaCore
 
-/// The local versions that the rows of tables became which were there before.
-public struct AdoptedRows: Hashable, Sendable {
-    public var versions: ClosedRange<UInt64>
-    /// Those of the first versions, to be broadcast like any others: as many as `Adoption.broadcastBytes` allow. Peers ask for the rest.
-    public var chunks: [Chunk]
-}
-
 /// Makes rows that were there already local versions, as if they had been inserted now: one table after another, in versions of bounded
 /// size, all within the open transaction.
 struct Adoption {

@@ -167,7 +167,7 @@ struct DatabaseOpener {
     func openCatalog(isEmpty: Bool) throws(StoreError) -> Catalog {
         guard let template = options.template else { return try Catalog.load(from: connection) }
         if !isEmpty, try connection.integer("PRAGMA schema_version") != template.schemaVersion { return try Catalog.load(from: connection) }
-        return try Catalog(template, connection, isEmpty: isEmpty)
+        return try Catalog(template.tables, keyings: template.keyings, schemaVersion: template.schemaVersion, connection, isEmpty: isEmpty)
     }
 
     private func versionFacts(site: Int64, generation: Int64) throws(StoreError) -> VersionPlan.Facts {

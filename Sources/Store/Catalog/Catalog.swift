@@ -29,15 +29,17 @@ final class Catalog {
     let hasPauses: Bool
 
     /// A catalog of a database with a template's schema.
-    convenience init(_ template: StoreTemplate, _ connection: Connection, isEmpty: Bool) throws(StoreError) {
+    convenience init(
+        _ descriptions: [TableDescription], keyings: [Int64: Keying], schemaVersion: Int64, _ connection: Connection, isEmpty: Bool
+    ) throws(StoreError) {
         var tables: [Table] = []
-        for description in template.tables {
+        for description in descriptions {
             let hasTombstones = try isEmpty ? false : Self.hasTombstones(description.name, connection)
             tables.append(Table(description, mayHaveTombstones: hasTombstones, connection: connection))
         }
         self.init(
-            tables: tables, keyings: template.keyings, dropped: try isEmpty ? [] : SchemaBookkeeping.readDropped(connection),
-            schemaVersion: template.schemaVersion)
+            tables: tables, keyings: keyings, dropped: try isEmpty ? [] : SchemaBookkeeping.readDropped(connection),
+            schemaVersion: schemaVersion)
         if !isEmpty { try readHeld(connection) }
     }
 
@@ -58,12 +60,6 @@ final class Catalog {
     func table(named name: String) -> Table? { indexes[name].map { tables[$0] } }
     func index(ofID id: Int64) -> Int? { indexesByID[id] }
     func table(withID id: Int64) -> Table? { indexesByID[id].map { tables[$0] } }
-
-    /// Whether the rows that a version lists, or the tables where it has pages, include a lost one.
-    func listsLost(_ keys: [UInt8]) -> Bool {
-        guard !lost.isEmpty, let tables = try? KeyList.tables(keys, in: self) else { return false }
-        return tables.contains { lost.contains($0) }
-    }
 
     /// True when there is such a table or column.
     func has(_ name: DroppedName) -> Bool {

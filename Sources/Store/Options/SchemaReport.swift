@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// What applying schema files changed. Names are sorted.
 public struct SchemaReport: Hashable, Sendable {
     public var createdTables: [String] = []
@@ -47,4 +49,11 @@ public struct SchemaReport: Hashable, Sendable {
         createdIndexes.sort()
         droppedIndexes.sort()
     }
+}
+
+/// The local versions that the rows of tables became which were there before.
+public struct AdoptedRows: Hashable, Sendable {
+    public var versions: ClosedRange<UInt64>
+    /// Those of the first versions, to be broadcast like any others: as many as `Adoption.broadcastBytes` allow. Peers ask for the rest.
+    public var chunks: [Chunk]
 }

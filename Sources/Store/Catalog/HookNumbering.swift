@@ -3,9 +3,6 @@ struct HookNumbering {
     private let shape: TableShape
     private let habits: HookHabits
 
-    /// Throws when this SQLite numbers columns in a way that is not known.
-    init(_ shape: TableShape) throws(StoreError) { self.init(shape, try SQLiteHabits.ofLibrary().hook) }
-
     init(_ shape: TableShape, _ habits: HookHabits) {
         self.shape = shape
         self.habits = habits

@@ -30,7 +30,8 @@ extension StoreTemplate {
         try store.connection.execute("PRAGMA schema_version = \(schemaVersion)")
         let bytes = try StoreTemplate.pages(of: store.connection)
         self.init(
-            image: image, opened: (bytes, StoreTemplate.places(of: StoreTemplate.somebody.bytes, in: bytes)), tables: tables, keyings: keyings,
+            image: image, opened: (bytes, StoreTemplate.places(of: StoreTemplate.somebody.bytes, in: bytes)), tables: tables,
+            keyings: keyings,
             schemaVersion: schemaVersion)
     }
 

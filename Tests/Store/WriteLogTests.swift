@@ -12,7 +12,9 @@ struct WriteLogTests {
 
     init() throws { files = try DatabaseFolder() }
 
-    private func open(_ name: String = "db", lifetime: Duration? = .seconds(60), entries: Int64 = StoreOptions().writeLogEntries) throws -> Store {
+    private func open(_ name: String = "db", lifetime: Duration? = .seconds(60), entries: Int64 = StoreOptions().writeLogEntries) throws
+        -> Store
+    {
         var options = StoreOptions()
         (options.writeLog, options.writeLogEntries, options.cacheKiB) = (lifetime, entries, 2_048)
         options.wallClock = { [clock] in clock.nanoseconds }

@@ -92,7 +92,9 @@ final class TombstoneFilter {
                 return TombstoneFilter.changing.contains(String(cString: name).lowercased()) ? SQLITE_DENY : SQLITE_OK
             }, nil)
         do throws(StoreError) {
-            ofKey = (try connection.prepareUncached(query(from: "(SELECT \(boundKey)) AS \(quoted(table + Table.keyTableSuffix))")), connection)
+            ofKey = (
+                try connection.prepareUncached(query(from: "(SELECT \(boundKey)) AS \(quoted(table + Table.keyTableSuffix))")), connection
+            )
         } catch {
             if error.isPassing { throw error }
         }

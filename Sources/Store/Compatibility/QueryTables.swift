@@ -26,7 +26,8 @@ final class QueryTables {
             let suffix = [Table.keyTableSuffix, CellClockTable.suffix].first(where: name.hasSuffix),
             let table = try clocks.current().catalog.table(named: String(name.dropLast(suffix.count)))
         else { return false }
-        let shown: any ComputedTable = suffix == Table.keyTableSuffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
+        let shown: any ComputedTable =
+            suffix == Table.keyTableSuffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
         try ComputedTableModule.add(shown, to: clocks.connection.handle)
         keyTables.append(name)
         return true

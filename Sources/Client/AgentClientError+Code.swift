@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 
 extension AgentClientError {
     /// The code that the agent sent with this error, such as `.constraintFailed`.

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import PatinaStore
 
 /// Clients with tokens. Those that may follow the same query share it with each other, and with those who need no token.

@@ -31,7 +31,7 @@ extension APIHandler {
         let answer = SubscriptionAnswer(
             to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat,
             inlineCodes: call.request.head.wantsInlineCodes)
-        exchange.onGone(node(for: call).subscribe(request, into: answer))
+        exchange.onGone(sql(for: call).subscribe(request, into: answer))
     }
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
@@ -73,7 +73,7 @@ extension APIHandler {
         if let rights = call.bearer?.rights, let refusal = RouteNeed.follow.refusal(of: rights, tables: tables.sorted()) {
             return exchange.respond(refusal)
         }
-        let backend = node(for: call)
+        let access = sql(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
         let answer = ChangeFeedAnswer(
             to: exchange, tables: tables, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
@@ -82,7 +82,7 @@ extension APIHandler {
                 for table in tables.sorted() where try await !hasTable(table) {
                     return answer.refuse(.query("no such table: \(table)", code: .noSuchTable))
                 }
-                exchange.onGone(try await backend.followChanges(after: last, into: answer))
+                exchange.onGone(try await access.subscribeToChanges(after: last, into: answer))
             } catch {
                 let reason = error.description
                 answer.refuse(error.isFatal ? .storage(reason) : error == .closed ? .unavailable(reason) : .overloaded(reason))
@@ -93,10 +93,7 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(
-            node(for: call).follow(
-                call.name,
-                into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes))
-        )
+        let answer = UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
+        call.exchange.onGone(sql(for: call).subscribe(toTable: call.name, into: answer))
     }
 }

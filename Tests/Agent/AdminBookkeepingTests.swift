@@ -4,6 +4,7 @@ import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaCore
 @testable import PatinaProtocol
 @testable import PatinaRuntime
 @testable import PatinaStore
@@ -34,7 +35,7 @@ struct AdminBookkeepingTests {
         try #require(versions[4].count > 1)
         let chunks = versions[0] + versions[4].dropFirst() + versions[6]
         _ = try store.apply(chunks, [EmptyVersions(actor: Self.ghost, versions: 4...4)])
-        let site = try #require(store.sites.ordinal(of: Self.ghost))
+        let site = try #require(store.replica.sites.ordinal(of: Self.ghost))
         try store.write { () throws(StoreError) in
             for chunk in versions[5] { try Bookkeeping.bufferChunk(store.connection, site: site, chunk) }
         }
@@ -51,7 +52,7 @@ struct AdminBookkeepingTests {
             let logger = quietLog.logger(label: "test")
             let node = try await NodeRuntime.start(configuration, logger: logger)
             let socket = AdminSocket(
-                path: "\(directory)/admin.sock", backend: node, log: quietLog, schemaPaths: [], cluster: 0, logger: logger)
+                path: "\(directory)/admin.sock", backend: node, log: quietLog, schemaPaths: [], logger: logger)
             var client = AdminClient(path: socket.path)
             client.dialect = .corrosion
             var failure: (any Error)?

@@ -26,7 +26,7 @@ struct LiveAgentTests {
         return configuration
     }
 
-    private func withAgent(_ configuration: AgentConfiguration, _ body: @escaping @Sendable (Agent.Addresses) async throws -> Void)
+    private func withAgent(_ configuration: AgentConfiguration, _ body: @escaping @Sendable (AgentAddresses) async throws -> Void)
         async throws
     {
         var agent = Agent(configuration: configuration, log: quietLog, environment: [:])
@@ -118,7 +118,7 @@ struct LiveAgentTests {
                     "INSERT INTO notes (id) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n WHERE i < 0"),
             ]
             let answer = OneShot<StoreError?>()
-            _ = node.transact(statements, key: nil, timeout: nil) { result in
+            _ = node.sql(for: .anonymous).transact(statements, key: nil, timeout: nil) { result in
                 if case .failure(let error) = result { answer.complete(error) } else { answer.complete(nil) }
             }
             await node.shutdown()

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 
 /// Runs a program that says how something is.
 enum CheckScript {

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// An INSERT into a table with an INTEGER PRIMARY KEY that may leave the key to the database.
 ///
@@ -86,5 +86,34 @@ final class KeylessInsert {
             rest.removeFirst()
         }
         return rest.count == 1 && [.string, .number, .blob].contains(rest.first?.kind)
+    }
+}
+
+/// What change capture knows about a client's compiled statement. It is the statement's `attachment`.
+private final class CaptureAnalysis {
+    @exclusivity(unchecked) var updates: UpdatedColumns?
+    @exclusivity(unchecked) var keylessInsert: KeylessInsert?
+}
+
+extension PreparedStatement {
+    /// The columns that the statement may change; nil until it has been examined.
+    var updates: UpdatedColumns? {
+        get { analysis?.updates }
+        set { attachedAnalysis().updates = newValue }
+    }
+
+    /// Set for an INSERT that may leave keys to the database.
+    var keylessInsert: KeylessInsert? {
+        get { analysis?.keylessInsert }
+        set { attachedAnalysis().keylessInsert = newValue }
+    }
+
+    /// The store attaches nothing else, and a checked cast would slow down every statement.
+    private var analysis: CaptureAnalysis? { attachment.map { unsafeDowncast($0, to: CaptureAnalysis.self) } }
+
+    private func attachedAnalysis() -> CaptureAnalysis {
+        let attached = analysis ?? CaptureAnalysis()
+        attachment = attached
+        return attached
     }
 }

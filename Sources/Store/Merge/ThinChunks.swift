@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 extension ApplyBatch {
     /// What is to be kept of a chunk that accounts for a part of its range only: a range has one place. If a chunk is there from a peer
@@ -7,7 +7,7 @@ extension ApplyBatch {
         let id = chunk.id
         let known = try inStore { () throws(StoreError) in
             try Bookkeeping.readBuffered(
-                store.connection, site: site, actor: id.actor, id.version...id.version, range: id.sequences, withBodies: true)
+                replica.connection, site: site, actor: id.actor, id.version...id.version, range: id.sequences, withBodies: true)
         }
         var kept = BufferedChunk(chunk: chunk, bytes: chunk.body.count, claimed: claimed)
         guard let other = known.first, var all = other.claimed else { return kept }

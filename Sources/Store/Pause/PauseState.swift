@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What a store knows of paused tables. All names are in small letters.
 struct PauseState {
@@ -93,4 +93,10 @@ struct PauseState {
             entry.incomplete(in: range).ranges.joined().allSatisfy { entry.partials[$0]?.missing.isEmpty == true }
         }
     }
+
+    // MARK: Summary
+
+    /// A table is paused, or its deferred versions are not merged yet.
+    var isPausing: Bool { !thrown.isEmpty || isResuming }
+    var isResuming: Bool { !resumed.isEmpty }
 }

@@ -15,7 +15,7 @@ extension Rights {
     /// have none.
     package func mayRead(_ table: String) -> Bool {
         guard Self.isOfNode(table) else { return read.lists(table) }
-        return administers && [Self.members, WriteLog.table].contains(folded(table))
+        return administers && [Self.members, Bookkeeping.writeLogTable].contains(folded(table))
     }
 
     package func mayWrite(_ table: String) -> Bool { !Self.isOfNode(table) && write.lists(table) }
@@ -44,7 +44,7 @@ extension Rights {
     private var knowsAllTables: Bool { read == .all || write == .all || follow == .all }
 
     private static func isOfNode(_ table: String) -> Bool {
-        SchemaReader.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
+        ReservedNames.reservedPart(of: table) != nil || folded(table).utf8.starts(with: "sqlite_".utf8)
     }
 }
 

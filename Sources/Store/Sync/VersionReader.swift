@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// Serves versions to peers that lack them, from a consistent snapshot. Works on any connection to the database.
 struct VersionReader {
@@ -273,14 +273,4 @@ struct VersionReader {
         if isEmpty { answer.takeEmpty(stored.actor, stored.version...stored.version) }
         return rest.isEmpty ? [] : [.sequences(stored.actor, version: stored.version, rest)]
     }
-}
-
-/// A row of the table of versions.
-struct StoredVersion {
-    let actor: ActorID
-    let site: Int
-    let version: UInt64
-    let timestamp: HybridTimestamp
-    var lastSequence: UInt64
-    var keys: [UInt8]
 }

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 
 /// One request of an `AsyncHTTPClient` and its answer, as the loop sees them.
 ///

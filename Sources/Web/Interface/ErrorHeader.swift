@@ -1,4 +1,5 @@
-import PatinaProtocol
+import PatinaCore
+
 
 /// The headers that carry error codes (`docs/reference/errors.md`).
 package enum ErrorHeader {

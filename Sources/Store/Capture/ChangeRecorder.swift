@@ -1,0 +1,240 @@
+import CSQLite
+import Glibc
+import PatinaCore
+
+/// Notes the rows of followed tables that the open transaction changes, whoever wrote them: a client, a peer, or the store itself.
+///
+/// Exact under rollbacks. Of a statement that SQLite gave up half way, rows may stay that did not change; they cost a look and no more.
+final class ChangeRecorder {
+    let feed: CommitFeed
+    @exclusivity(unchecked) private(set) var changes = CommittedChanges()
+    /// The tables whose rows are noted, with what SQLite's hook knows their columns by.
+    private var followed: [Followed] = []
+    /// What `feed` was asked to follow when the transaction began.
+    private var revision = 0
+    /// Where SQLite keeps the names of the tables that this transaction changed, and the tables' places in `followed`; -1: not followed.
+    private var places: [(name: UnsafePointer<CChar>, index: Int)] = []
+    /// Entries and bytes when savepoint number n was opened.
+    private var marks: [Mark] = []
+    /// Entries of transactions that made no version.
+    private var silent: [Range<Int>] = []
+    private var isFull = false
+    /// A row's key before and after an update, one behind the other.
+    private var key: [UInt8] = []
+    /// The tables were not looked up yet, or the schema has changed since.
+    private var isStale = true
+    /// Somebody else wrote the database: any row may be another one.
+    var hasForeignChanges = false
+    /// The schema has changed since `follow`. Not so in the commit that tells of an earlier change, as of one that was taken back.
+    var isReshaped = false
+
+    struct Followed {
+        var table: CommittedChanges.Table
+        var columns: [CaptureColumn]
+        /// By column, what the table shows for a record that lacks it.
+        var shortRecordValues: [Value]
+    }
+
+    struct Mark {
+        fileprivate var entries = 0
+        fileprivate var bytes = 0
+    }
+
+    /// Bytes of one transaction's rows. Of one that changes more only the tables are told.
+    static let largestTransaction = 16 << 20
+    /// The same where a history has to have them.
+    private let largestKept = QueryMemory.largestHistory
+    var keepsHistory = false
+
+    init(_ feed: CommitFeed) { self.feed = feed }
+
+    var isFollowing: Bool { !followed.isEmpty }
+
+    /// To be called when a transaction begins; true when the tables have to be looked up with `follow`.
+    func begin() -> Bool {
+        clear()
+        return feed.beginWriting() != revision || isStale
+    }
+
+    /// The transaction was taken back.
+    func end() {
+        clear()
+        feed.endWriting()
+    }
+
+    func follow(_ tables: [Followed], revision: Int) {
+        self.revision = revision
+        (isStale, isReshaped) = (false, false)
+        followed = tables
+        changes = CommittedChanges()
+        changes.tables = tables.map(\.table)
+        clear()
+    }
+
+    /// Takes back everything since the transaction began.
+    func clear() {
+        marks.removeAll(keepingCapacity: true)
+        places.removeAll(keepingCapacity: true)
+        silent.removeAll(keepingCapacity: true)
+        isFull = false
+        if changes.isEmpty { return }
+        changes.entries = []
+        changes.bytes = []
+        changes.origins = []
+        changes.incomplete = []
+    }
+
+    /// What a history keeps of the transaction that is about to be committed.
+    func kept() -> CommittedChanges {
+        guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
+        // Rows were noted by the columns that the tables had before, or by nobody.
+        var kept = CommittedChanges()
+        let touched = Set(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
+        kept.incomplete = (hasForeignChanges ? Set(followed.map(\.table.name)) : touched).sorted()
+        return kept
+    }
+
+    /// What was noted, for the commit that has just been made.
+    func take(changesSchema: Bool) -> CommittedChanges {
+        var taken = changes
+        end()
+        taken.changesSchema = changesSchema
+        if isReshaped {
+            // Rows were noted by the columns that the tables had before.
+            taken.entries = []
+            taken.bytes = []
+            taken.origins = []
+            isStale = true
+        }
+        if hasForeignChanges {
+            taken.incomplete = followed.map(\.table.name)
+            hasForeignChanges = false
+        }
+        // Who asked for a table meanwhile has missed rows of it.
+        if feed.revision != revision {
+            let known = followed.map(\.table.name)
+            taken.incomplete += feed.tables.filter { !known.contains($0) }
+        }
+        return taken
+    }
+
+    /// The changes since the last call were made by a version.
+    func endVersion(_ actor: ActorID, _ version: UInt64) {
+        let end = changes.entries.count
+        guard end > (changes.origins.last?.end ?? 0) else { return }
+        changes.origins.append(CommittedChanges.Origin(end: end, actor: actor, version: version))
+    }
+
+    /// What a transaction has changed since then is no news to other nodes: its rows are as they were, or in tables that are not
+    /// replicated. A history is to be the same at all nodes.
+    func endWithoutVersion(since mark: Mark) {
+        if mark.entries < changes.entries.count { silent.append(mark.entries..<changes.entries.count) }
+    }
+
+    /// The tables are looked up again with the next transaction.
+    func lookAgain() { isStale = true }
+
+    // MARK: Savepoints
+
+    var mark: Mark { Mark(entries: changes.entries.count, bytes: changes.bytes.count) }
+
+    func rollBack(to mark: Mark) {
+        guard mark.entries < changes.entries.count else { return }
+        changes.entries.removeSubrange(mark.entries...)
+        changes.bytes.removeSubrange(mark.bytes...)
+        while let last = changes.origins.last, last.end > mark.entries { changes.origins.removeLast() }
+        while let last = silent.last, last.upperBound > mark.entries { silent.removeLast() }
+    }
+
+    func savepointOpened(_ number: Int) {
+        while marks.count <= number { marks.append(mark) }
+        marks[number] = mark
+    }
+
+    func rolledBack(to number: Int) { rollBack(to: number < marks.count ? marks[number] : Mark()) }
+
+    // MARK: Rows
+
+    /// Called by SQLite's hook before each row that changes.
+    func rowChanges(_ operation: Int32, _ name: UnsafePointer<CChar>, _ values: HookValues) {
+        guard !isFull, let index = index(of: name) else { return }
+        if operation == SQLITE_UPDATE, changesKey(values, followed[index]) {
+            // To other nodes it is another row, and so it is to all who follow the table.
+            note(index, values, operation, hasBefore: true, hasAfter: false)
+            note(index, values, operation, hasBefore: false, hasAfter: true)
+        } else {
+            note(index, values, operation, hasBefore: operation != SQLITE_INSERT, hasAfter: operation != SQLITE_DELETE)
+        }
+    }
+
+    private func changesKey(_ values: HookValues, _ followed: Followed) -> Bool {
+        key.removeAll(keepingCapacity: true)
+        for place in followed.table.key {
+            let column = followed.columns[place]
+            values.oldKey(column.hook).normalized(column.affinity).append(to: &key)
+        }
+        let end = key.count
+        for place in followed.table.key {
+            let column = followed.columns[place]
+            values.updated(column.hook).normalized(column.affinity).append(to: &key)
+        }
+        return !key[..<end].elementsEqual(key[end...])
+    }
+
+    private func note(_ index: Int, _ values: HookValues, _ operation: Int32, hasBefore: Bool, hasAfter: Bool) {
+        guard !isFull else { return }
+        let followed = followed[index]
+        changes.entries.append(
+            CommittedChanges.Entry(table: index, hasBefore: hasBefore, hasAfter: hasAfter, start: changes.bytes.count))
+        if hasBefore {
+            for (place, column) in followed.columns.enumerated() {
+                var value = values.oldKey(column.hook)
+                if column.hasDefault, case .null = value, values.isMissingFromOld(column.hook) {
+                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    continue
+                }
+                if column.hook.oldReadsAsReal, case .real(let number) = value, number == number.rounded() {
+                    // It may be an integer that SQLite shows as REAL. A large one is not quite the one that the row had; and without a
+                    // type nothing tells a REAL that stays from an integer that becomes it.
+                    if number.magnitude >= 0x1p53 || column.affinity == .blob && hasAfter && value.isEqual(values.updated(column.hook)) {
+                        noteIncomplete(index)
+                    } else if column.affinity != .blob {
+                        value = .integer(Int64(number))
+                    }
+                }
+                value.normalized(column.affinity).append(to: &changes.bytes)
+            }
+        }
+        if hasAfter {
+            for (place, column) in followed.columns.enumerated() {
+                let value = operation == SQLITE_INSERT ? values.inserted(column.hook) : values.updated(column.hook)
+                if column.hasDefault, case .null = value, operation == SQLITE_INSERT, values.isMissingFromInserted(column.hook) {
+                    ValueCodec.append(followed.shortRecordValues[place], to: &changes.bytes)
+                    continue
+                }
+                value.normalized(column.affinity).append(to: &changes.bytes)
+            }
+        }
+        guard changes.bytes.count > (keepsHistory ? largestKept : Self.largestTransaction) else { return }
+        isFull = true
+        changes.incomplete = self.followed.map(\.table.name)
+        changes.entries = []
+        changes.bytes = []
+        changes.origins = []
+        marks = []
+        silent = []
+    }
+
+    private func noteIncomplete(_ index: Int) {
+        let name = followed[index].table.name
+        if !changes.incomplete.contains(name) { changes.incomplete.append(name) }
+    }
+
+    private func index(of name: UnsafePointer<CChar>) -> Int? {
+        if let known = places.first(where: { $0.name == name }) { return known.index < 0 ? nil : known.index }
+        let text = String(cString: name)
+        let index = followed.firstIndex { $0.table.name == text }
+        places.append((name, index ?? -1))
+        return index
+    }
+}

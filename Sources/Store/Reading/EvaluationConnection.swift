@@ -1,0 +1,309 @@
+import CSQLite
+import PatinaCore
+
+/// The connection on which followed queries are run: it reads committed data in snapshots, and has tables of its own beside them.
+///
+/// One thread at a time.
+package final class EvaluationConnection {
+    package let connection: Connection
+    private let authorizer = QueryAuthorizer()
+    private let begin: PreparedStatement
+    private let touch: PreparedStatement
+    private let end: PreparedStatement
+    private let limit = WorkLimit()
+    private let sortsOnDisk: Bool
+    private var visibleSchemas: VisibleSchemas
+    /// Steps of SQLite's machine between two looks at the limit. One step may copy a large value, so there are few.
+    private static let workStep: Int32 = 250
+
+    /// Ends a statement that takes too much work, or too long.
+    private final class WorkLimit {
+        var stepsLeft = Int.max
+        var isOver: (() -> Bool)?
+
+        func pass() -> Bool {
+            stepsLeft -= Int(workStep)
+            return stepsLeft > 0 && !(isOver?() ?? false)
+        }
+    }
+
+    /// - Parameter sortsOnDisk: what does not fit into memory goes to temporary files; for queries that may take long.
+    init(_ location: StoreLocation, _ options: StoreOptions, sortsOnDisk: Bool) throws(StoreError) {
+        self.sortsOnDisk = sortsOnDisk
+        visibleSchemas = VisibleSchemas(for: .following, byteLimit: options.scale.visibleSchemaBytes)
+        let connection = try Connection(
+            location, readOnly: true, userStatementLimit: 0, watchesClock: true, hasLookaside: options.scale.hasLookaside)
+        do throws(StoreError) {
+            sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
+            try connection.execute("PRAGMA temp_store = \(sortsOnDisk ? "FILE" : "MEMORY")")
+            // A commit elsewhere empties the cache; with a memory map it would give up the map, which costs more.
+            try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
+            AllowedSQL.dropModules(of: connection)
+            try QueryFunctions.install(on: connection)
+            begin = try connection.prepareUncached("BEGIN")
+            touch = try connection.prepareUncached("SELECT 1 FROM sqlite_schema LIMIT 1")
+            end = try connection.prepareUncached("COMMIT")
+        } catch {
+            connection.close()
+            throw error
+        }
+        self.connection = connection
+        authorizer.install(connection.handle)
+        sqlite3_progress_handler(
+            connection.handle, Self.workStep,
+            { context in
+                guard let context else { return 0 }
+                return Unmanaged<WorkLimit>.fromOpaque(context).takeUnretainedValue().pass() ? 0 : 1
+            }, Unmanaged.passUnretained(limit).toOpaque())
+    }
+
+    /// Everything that is read until `closeSnapshot` is as it is now.
+    package func openSnapshot() throws(StoreError) {
+        // One that failed half-way.
+        closeSnapshot()
+        try begin.run()
+        try touch.run()
+    }
+
+    /// False when there is none any more: SQLite takes everything back, also what was written to temporary tables, when a query finds no
+    /// memory or cannot read.
+    package var hasSnapshot: Bool { connection.isInTransaction }
+
+    package func closeSnapshot() {
+        if connection.isInTransaction { try? end.run() }
+        connection.rollBack()
+    }
+
+    package func close() { connection.close() }
+
+    // MARK: The schema
+
+    /// Another number for each schema that the database has had.
+    package func schemaVersion() throws(StoreError) -> Int64 { try connection.integer("PRAGMA schema_version") }
+
+    /// The tables whose changes a `CommitFeed` tells: the replicated ones, and `__patina_members`.
+    package func tables() throws(StoreError) -> [QueryTable] {
+        visibleSchemas.forget()
+        let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
+        var known: [String] = []
+        while try names.step() { known.append(names.text(0)) }
+        let listing = try SchemaListing(connection)
+        var followed: [QueryTable] = []
+        for name in known + ["__patina_members"] where name != PauseSwitches.table {
+            guard let shape = try listing.shape(of: name) else { continue }
+            followed.append(table(shape))
+        }
+        let others = try connection.prepareUncached(
+            "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
+        var unfollowed: Set<String> = []
+        while try others.step() { unfollowed.insert(others.text(0)) }
+        authorizer.unfollowed = unfollowed.subtracting(followed.map { folded($0.name) }).subtracting(QueryAuthorizer.tableFunctions)
+        return followed
+    }
+
+    private func table(_ shape: TableShape) -> QueryTable {
+        let text = Array(shape.sql.utf8)
+        let definitions = SQLScanner.definitions(of: text)
+        let columns = shape.columns.map { column -> QueryTable.Column in
+            let isGenerated = column.kind != .ordinary
+            var definition = "\(quoted(column.name)) \(column.type) COLLATE \(collation(of: column.name, shape.name))"
+            if isGenerated, let written = definitions.first(where: { folded($0.name) == folded(column.name) }),
+                let expression = Self.expression(of: text, in: written.range)
+            {
+                // Without constraints: a row that is gone need not fulfil them, nor need one without values.
+                definition += " AS \(expression)"
+            }
+            let comparison: QueryTable.Comparison =
+                switch shape.affinity(of: column) {
+                case .integer, .real, .numeric: .asNumber
+                case .text: .asText
+                case .blob: .asItIs
+                }
+            return QueryTable.Column(name: column.name, definition: definition, isGenerated: isGenerated, comparison: comparison)
+        }
+        let key = shape.keyColumns.map { column in shape.columns.firstIndex { $0.number == column.number } ?? 0 }
+        return QueryTable(name: shape.name, columns: columns, key: key, isStrict: shape.isStrict)
+    }
+
+    /// What stands in parentheses behind AS in the definition of a column, with them.
+    private static func expression(of text: [UInt8], in definition: Range<Int>) -> String? {
+        var scanner = SQLScanner(text, from: definition.lowerBound)
+        var (depth, start, followsAs) = (0, Int?.none, false)
+        // The first word is the name.
+        _ = scanner.next()
+        while let token = scanner.next(), token.range.upperBound <= definition.upperBound {
+            switch token.kind {
+            case .symbol(UInt8(ascii: "(")):
+                if depth == 0, followsAs { start = token.range.lowerBound }
+                depth += 1
+            case .symbol(UInt8(ascii: ")")):
+                depth -= 1
+                if depth == 0, let start { return String(decoding: text[start..<token.range.upperBound], as: UTF8.self) }
+            default: break
+            }
+            followsAs = depth == 0 && token.kind == .word && scanner.text(of: token) == "AS"
+        }
+        return nil
+    }
+
+    private func collation(of column: String, _ table: String) -> String {
+        var name: UnsafePointer<CChar>?
+        let code = sqlite3_table_column_metadata(connection.handle, "main", table, column, nil, &name, nil, nil, nil)
+        guard code == SQLITE_OK, let name else { return "BINARY" }
+        return String(cString: name)
+    }
+
+    /// The text of every view, by folded name.
+    package func views() throws(StoreError) -> [String: String] {
+        let statement = try connection.prepareUncached("SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY name")
+        var result: [String: String] = [:]
+        while try statement.step() { result[folded(statement.text(0))] = statement.text(1) }
+        return result
+    }
+
+    /// The functions that make one value of many rows, in lower case.
+    package func aggregates() throws(StoreError) -> Set<String> {
+        let statement = try connection.prepareUncached("SELECT lower(name) FROM pragma_function_list WHERE type <> 's'")
+        var result: Set<String> = Set(["min", "max"] + NewerFunctions.aggregates)
+        while try statement.step() { result.insert(statement.text(0)) }
+        return result
+    }
+
+    // MARK: Queries
+
+    /// A user's query with its parameters in their places.
+    package struct Query {
+        /// With numbered parameters: the same for all that differ in values alone.
+        package var text: String
+        package var parameters: [Value]
+        /// With the values in the parameters' places.
+        package var expanded: String
+        package var columns: [String]
+    }
+
+    /// Throws unless a token may follow the query.
+    package func admit(_ sql: String, _ rights: Rights) throws(StoreError) {
+        let hold = try SchemaHold(connection)
+        defer { withExtendedLifetime(hold) {} }
+        let visible = try visibleSchemas.schema(for: rights, of: connection, version: hold.version)
+        _ = try QueryMemory.countedForFollowing { () throws(StoreError) in try visible.admit(sql) }
+    }
+
+    /// Compiles a user's query. Throws `StoreError` for what SQLite does not take, and `.statementRefused` for what cannot be followed.
+    package func examine(_ statement: Statement) throws(StoreError) -> Query {
+        authorizer.begin()
+        defer { authorizer.isWatching = false }
+        let prepared: PreparedStatement
+        do throws(StoreError) {
+            // Of a few hundred bytes SQLite may make a statement of gigabytes.
+            prepared = try QueryMemory.countedForFollowing { () throws(StoreError) in try connection.userStatement(statement.sql) }
+        } catch {
+            if let refusal = authorizer.refusal { throw .statementRefused(message: refusal, sql: statement.sql) }
+            throw error
+        }
+        guard sqlite3_stmt_readonly(prepared.handle) != 0, prepared.columnCount > 0, sqlite3_stmt_isexplain(prepared.handle) == 0 else {
+            throw .statementRefused(message: "only a SELECT can be followed", sql: statement.sql)
+        }
+        let parameters = try values(of: statement, for: prepared)
+        for (offset, value) in parameters.enumerated() { try prepared.bind(Int32(offset + 1), value) }
+        let expanded = sqlite3_expanded_sql(prepared.handle)
+        defer { sqlite3_free(expanded) }
+        guard let expanded else {
+            throw .tooLarge(message: "the query is too large with its parameters written out")
+        }
+        return Query(
+            text: numbered(statement.sql, prepared), parameters: parameters,
+            expanded: RewrittenCall.restore(String(cString: expanded), prepared.rewrittenCalls), columns: prepared.columnNames)
+    }
+
+    /// Compiles a followed query, or a part of it, as `examine` does.
+    package func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
+        guard DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)),
+            let statement = try? connection.prepareUncached(String(decoding: calls.text, as: UTF8.self))
+        else { return try connection.prepareUncached(sql) }
+        return statement
+    }
+
+    /// Names that the query does not have are passed over, and what has no value is NULL.
+    private func values(of statement: Statement, for prepared: PreparedStatement) throws(StoreError) -> [Value] {
+        let count = Int(sqlite3_bind_parameter_count(prepared.handle))
+        switch statement.parameters {
+        case .none: return Array(repeating: .null, count: count)
+        case .positional(let values):
+            guard values.count == count else {
+                throw .parameter(
+                    message: "Wrong number of parameters passed to query. Got \(values.count), needed \(count)", sql: statement.sql)
+            }
+            return values
+        case .named(let named):
+            var values = [Value](repeating: .null, count: count)
+            for parameter in named {
+                let index = Int(sqlite3_bind_parameter_index(prepared.handle, parameter.name))
+                if index > 0 { values[index - 1] = parameter.value }
+            }
+            return values
+        }
+    }
+
+    /// The text with `?7` in place of `?`, `:name` and so on.
+    private func numbered(_ sql: String, _ prepared: PreparedStatement) -> String {
+        let text = Array(sql.utf8)
+        let tokens = SQLScanner.tokens(of: text)
+        var numbering = ParameterNumbering(prepared, text, tokens)
+        var result: [UInt8] = []
+        var copied = 0
+        while !numbering.isAtEnd {
+            let first = numbering.position
+            guard let parameter = numbering.next() else { continue }
+            result += text[copied..<tokens[first].range.lowerBound]
+            result += Array("?\(parameter.index)".utf8)
+            copied = tokens[numbering.position - 1].range.upperBound
+        }
+        return String(decoding: result + text[copied...], as: UTF8.self)
+    }
+
+    /// Runs a part of a user's query: its memory counts, its values have a bound, and it ends with `StoreError.interrupted` when it takes
+    /// about `steps` steps of SQLite's machine.
+    ///
+    /// - Parameters:
+    ///   - isOver: asked again and again meanwhile; true ends it as well.
+    ///   - text: of the query: LIKE and GLOB have the bounds that they have in other statements.
+    package func limitWork<Result>(
+        to steps: Int, until isOver: (() -> Bool)? = nil, for text: String, _ body: () throws(StoreError) -> Result
+    ) throws(StoreError) -> Result {
+        connection.interrupter.boundPatterns(for: text)
+        (limit.stepsLeft, limit.isOver) = (steps, isOver)
+        connection.boundValues(true)
+        defer {
+            (limit.stepsLeft, limit.isOver) = (.max, nil)
+            connection.boundValues(false)
+        }
+        // What may take long may take much, and is not to use up what is kept for the others.
+        return try connection.interrupter.watching(until: isOver) { () throws(StoreError) in
+            try sortsOnDisk ? QueryMemory.counted(body) : QueryMemory.countedForFollowing(body)
+        }
+    }
+
+    /// Runs a statement, whose parameters are bound, and says whether it read the clock.
+    package func readsClock(_ body: () throws(StoreError) -> Void) throws(StoreError) -> Bool {
+        let before = connection.clockWatch?.readings ?? 0
+        try body()
+        return connection.clockWatch?.readings != before
+    }
+}
+
+extension ReaderSource {
+    /// Opens the connection on which followed queries are run.
+    ///
+    /// - Parameter sortsOnDisk: for queries that may take long.
+    package func makeEvaluation(sortsOnDisk: Bool = false) throws(StoreError) -> EvaluationConnection {
+        let made = try EvaluationConnection(location, options, sortsOnDisk: sortsOnDisk)
+        made.connection.corruptionDiagnoser = indexAlarm
+        return made
+    }
+}
+
+extension PreparedStatement {
+    /// Steps of SQLite's virtual machine since the last call: a measure of work that is the same on every machine.
+    package func takeWork() -> Int { Int(sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)) }
+}

@@ -1,0 +1,177 @@
+import CSQLite
+import PatinaCore
+
+/// Carries out the tasks of a node that gives copies. Not sendable: one thread at a time owns it.
+package final class CopySource {
+    private let location: StoreLocation
+    private let scale: StoreScale
+    /// Bytes of a write-ahead log that is not held back any longer than must be: the agent warns of one so long.
+    private let longLog: Int64
+    private var spool: CopySpool?
+    /// While the copy is not whole.
+    private var making: (maker: CopyMaker, reader: ReaderClocks)?
+
+    /// With connections of its own, beside the writer.
+    package convenience init(_ source: ReaderSource) { self.init(source.location, source.options) }
+
+    init(_ location: StoreLocation, _ options: StoreOptions) {
+        self.location = location
+        scale = options.scale
+        longLog = 4 * options.logBytes
+    }
+
+    deinit { endMaking() }
+
+    /// It keeps no copy, so nothing is lost with it.
+    package var isIdle: Bool { spool == nil }
+
+    /// Never fails: whether the storage is broken is for the writer to find out.
+    ///
+    /// - Parameter between: is called for each row of a copy that is made.
+    package func perform(_ task: CopyTask, between: () -> Void = {}) -> CopyResult { perform(task, writer: nil, between: between) }
+
+    /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
+    func perform(_ task: CopyTask, writer: ClockTables?, between: () -> Void = {}) -> CopyResult {
+        do throws(StoreError) {
+            switch task {
+            case .estimate(let wants):
+                return .facts(try inSnapshot(writer) { (clocks) throws(StoreError) in try facts(about: wants, clocks) })
+            case .make(let isFirst):
+                do throws(StoreError) { return try make(isFirst: isFirst, writer, between) } catch {
+                    drop()
+                    throw error
+                }
+            case .read(let offset, let count, let kept):
+                guard let spool else { throw .noCopy("no copy was made") }
+                spool.bytes.forget(before: kept)
+                return .piece(try spool.bytes.read(at: offset, count: count))
+            case .dropMade:
+                drop()
+                return .done
+            case .assess, .write, .install, .dropTaken: throw .noCopy("a task of the writer was given to a reader")
+            }
+        } catch {
+            return .refused(error.description)
+        }
+    }
+
+    private func make(isFirst: Bool, _ writer: ClockTables?, _ between: () -> Void) throws(StoreError) -> CopyResult {
+        if isFirst {
+            drop()
+            let spool = CopySpool(beside: location, memory: CopyTask.bytesInStep)
+            self.spool = spool
+            if writer != nil {
+                try inSnapshot(writer) { (clocks) throws(StoreError) in
+                    let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
+                    while try !maker.step(between) {}
+                }
+                return .made(bytes: spool.bytes.count, isWhole: true)
+            }
+            let (reader, clocks) = try beginReading()
+            do throws(StoreError) { making = (try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes), reader) } catch {
+                Self.end(reader)
+                throw error
+            }
+        }
+        guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
+        if isWhole { endMaking() }
+        return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: heldLogBytes > longLog)
+    }
+
+    /// Not the size of its file, which stays large for a while after a bulk load; and none of a log that is all checkpointed.
+    private var heldLogBytes: Int64 {
+        guard let making, let index = LogIndex(making.reader.connection), index.moved != index.frames else { return 0 }
+        return index.bytes
+    }
+
+    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
+        try clocks.checkPlainForCopy()
+        let connection = clocks.connection
+        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
+        let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
+        facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
+        // By their ids, so that no version is looked at twice, whatever is asked.
+        var ids = IntervalSet()
+        var parts: [UInt64: UInt64] = [:]
+        for want in wants {
+            switch want {
+            case .sequences(let actor, let version, let sequences):
+                guard let site = clocks.sites.ordinal(of: actor), version <= Bookkeeping.lastVersion else { continue }
+                parts[UInt64(Bookkeeping.versionID(site, version)), default: 0] += min(sequences.count, Self.cellLimit)
+            case .versions(let actor, let versions):
+                guard let site = clocks.sites.ordinal(of: actor), versions.lowerBound <= Bookkeeping.lastVersion else { continue }
+                let last = min(versions.upperBound, Bookkeeping.lastVersion)
+                ids.insert(UInt64(Bookkeeping.versionID(site, versions.lowerBound))...UInt64(Bookkeeping.versionID(site, last)))
+            }
+        }
+        // Where a version of Corrosion ends is not known: a byte of its key list stands for a cell.
+        let sum = try connection.prepareUncached(
+            """
+            SELECT coalesce(sum(CASE last_sequence WHEN \(ImportedVersions.lastSequence)
+                THEN length(keys) + (SELECT coalesce(sum(length(p.keys)), 0) FROM __patina_key_pages AS p WHERE p.id = v.id)
+                ELSE min(last_sequence + 1, \(Self.cellLimit)) END), 0)
+            FROM __patina_versions AS v WHERE id BETWEEN ?1 AND ?2
+            """)
+        func cells(_ ids: ClosedRange<UInt64>) throws(StoreError) -> UInt64 {
+            try sum.bind(1, ids.lowerBound)
+            try sum.bind(2, ids.upperBound)
+            defer { sum.reset() }
+            return try sum.step() ? UInt64(clamping: sum.integer(0)) : 0
+        }
+        for range in ids.ranges { facts.wantedCells += try cells(range) }
+        // unordered: a sum
+        for (id, count) in parts { facts.wantedCells += min(count, try cells(id...id)) }
+        facts.allCells = try cells(0...UInt64(Int64.max))
+        return facts
+    }
+
+    /// Cells that one version counts at most, so that no sum overflows.
+    private static let cellLimit: UInt64 = 1 << 30
+
+    // MARK: Snapshots
+
+    private func inSnapshot<Result>(
+        _ writer: ClockTables?, _ body: (ClockTables) throws(StoreError) -> Result
+    ) throws(StoreError) -> Result {
+        guard let writer else {
+            let (reader, clocks) = try beginReading()
+            defer { Self.end(reader) }
+            return try body(clocks)
+        }
+        try writer.connection.statement(.beginReading).run()
+        defer { writer.connection.rollBack() }
+        return try body(writer)
+    }
+
+    /// Nothing is mapped into memory: each page is read once.
+    private func beginReading() throws(StoreError) -> (ReaderClocks, ClockTables) {
+        let reader = ReaderClocks(try Connection(location, readOnly: true, userStatementLimit: 0))
+        do throws(StoreError) {
+            sqlite3_busy_timeout(reader.connection.handle, scale.busyMilliseconds)
+            try reader.connection.statement(.beginReading).run()
+            let clocks = try reader.current()
+            try clocks.refresh(fromStart: true)
+            return (reader, clocks)
+        } catch {
+            Self.end(reader)
+            throw error
+        }
+    }
+
+    private static func end(_ reader: ReaderClocks) {
+        reader.connection.rollBack()
+        reader.close()
+        reader.connection.close()
+    }
+
+    private func endMaking() {
+        guard let reader = making?.reader else { return }
+        making = nil
+        Self.end(reader)
+    }
+
+    private func drop() {
+        endMaking()
+        spool = nil
+    }
+}

@@ -45,7 +45,9 @@ private struct RuntimeSQLAccess: SQLAccess {
 
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         // The first who asks makes the node keep a history.
-        if let rights = bearer?.rights, rights.followsNothing { throw .forbidden("the token \(rights.name) may not follow any table", sql: nil) }
+        if let rights = bearer?.rights, rights.followsNothing {
+            throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
+        }
         try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
         return node.subscriptions.followChanges(after: last, by: bearer, into: sink)
     }

@@ -41,7 +41,8 @@ package struct SchemaPlan {
 
     /// - Parameter willPlan: receives each table's name before it is planned, so the caller knows which table an error concerns.
     package init(
-        _ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool, willPlan: (String) -> Void = { _ in }
+        _ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool,
+        willPlan: (String) -> Void = { _ in }
     )
         throws(StoreError)
     {

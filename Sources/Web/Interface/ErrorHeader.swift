@@ -1,6 +1,5 @@
 import PatinaCore
 
-
 /// The headers that carry error codes (`docs/reference/errors.md`).
 package enum ErrorHeader {
     /// Response header: the code of the error that the response reports.

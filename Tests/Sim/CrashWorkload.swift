@@ -1,5 +1,6 @@
 import PatinaProtocol
 
+@testable import PatinaSQLite
 @testable import PatinaSim
 @testable import PatinaSimDisk
 @testable import PatinaStore

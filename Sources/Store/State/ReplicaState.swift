@@ -118,7 +118,7 @@ final class ReplicaState {
             try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
         }
         // The schema may have asked for the others.
-        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
+        if connection.hasNewerFunctions { _ = NextVersionFunctions.install(on: connection) }
     }
 
     // MARK: Paused tables

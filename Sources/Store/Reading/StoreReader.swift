@@ -1,0 +1,174 @@
+import CSQLite
+import PatinaCore
+
+/// Opens connections that read a store's committed data, on any thread, for as long as the store is open.
+public struct ReaderSource: Sendable {
+    let location: StoreLocation
+    let options: StoreOptions
+    private let epoch: SchemaEpoch
+    private let notes: LedgerNotes
+    let indexAlarm: IndexAlarm
+    /// Nil in simulations.
+    package let activity: TableActivity?
+
+    init(
+        location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?, alarm: IndexAlarm
+    ) {
+        indexAlarm = alarm
+        self.activity = activity
+        self.location = location
+        self.options = options
+        self.epoch = epoch
+        self.notes = notes
+    }
+
+    /// Takes note of what a node has found out about missing versions. Queries for gaps see it.
+    public func note(_ absent: AbsentVersions) { notes.note(absent) }
+
+    /// Lets queries see what a node notes of its members, from now on.
+    package func show(_ members: MemberNotes) { notes.members = members }
+
+    /// Makes an empty file for what is taken out of the database, unless there is one: for nobody who may not read the database itself.
+    public func makeFile(_ path: String) {
+        if case .file(let database) = location { DatabaseFiles.make(path, like: database) }
+    }
+
+    public func make() throws(StoreError) -> StoreReader {
+        try StoreReader(location, options: options, epoch: epoch, notes: notes, indexAlarm: indexAlarm)
+    }
+}
+
+/// One connection that reads committed data. Not sendable: one thread at a time owns it.
+public final class StoreReader {
+    private let connection: Connection
+    private let options: StoreOptions
+    private let clocks: ReaderClocks
+    private let tables: QueryTables
+    private let authorizer = ReadAuthorizer()
+    private let epoch: SchemaEpoch
+    private let notes: LedgerNotes
+    /// The one that the compiled queries are of.
+    private var knownEpoch: Int
+    private var visibleSchemas: VisibleSchemas
+    private var isClosed = false
+
+    init(
+        _ location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch = SchemaEpoch(),
+        notes: LedgerNotes = LedgerNotes(), indexAlarm: IndexAlarm? = nil
+    ) throws(StoreError) {
+        self.options = options
+        self.epoch = epoch
+        self.notes = notes
+        knownEpoch = epoch.current
+        visibleSchemas = VisibleSchemas(for: .query, byteLimit: options.scale.visibleSchemaBytes)
+        connection = try Connection(
+            location, readOnly: true, userStatementLimit: options.scale.readerStatements, hasLookaside: options.scale.hasLookaside)
+        clocks = ReaderClocks(connection)
+        do throws(StoreError) {
+            sqlite3_busy_timeout(connection.handle, options.scale.busyMilliseconds)
+            try connection.execute("PRAGMA query_only = ON")
+            // Large sorts go to the disk.
+            try connection.execute("PRAGMA temp_store = \(options.scale.spills ? "FILE" : "MEMORY")")
+            try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
+            if case .file = location { try connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
+            AllowedSQL.dropModules(of: connection)
+            tables = try QueryTables(clocks, limits: options.limits, notes: notes)
+        } catch {
+            connection.close()
+            throw error
+        }
+        connection.corruptionDiagnoser = indexAlarm
+        authorizer.install(connection.handle)
+        connection.boundValues(true)
+    }
+
+    deinit { close() }
+
+    /// Compiles a query. Throws `StoreError.notReadOnly` for a statement that might write, control transactions or attach databases.
+    public func prepare(_ statement: Statement) throws(StoreError) -> RowCursor {
+        guard !isClosed else { throw .closed }
+        if epoch.current != knownEpoch { try forgetSchema() }
+        authorizer.begin()
+        defer { authorizer.isRestricted = false }
+        let prepared: PreparedStatement
+        do throws(StoreError) {
+            prepared = try compile(statement)
+        } catch {
+            if let refusal = authorizer.refusal { throw .statementRefused(message: refusal, sql: statement.sql) }
+            if authorizer.refused { throw .notReadOnly }
+            throw error
+        }
+        guard sqlite3_stmt_readonly(prepared.handle) != 0 else { throw .notReadOnly }
+        do throws(StoreError) {
+            try statement.bind(to: prepared, allowsMissingNames: true)
+        } catch {
+            connection.recycle(prepared, statement.sql)
+            throw error
+        }
+        return RowCursor(prepared, statement, connection)
+    }
+
+    /// As above, for the bearer of a token. What it asks about the schema is answered from its own tables.
+    package func prepare(_ statement: Statement, by bearer: Bearer) throws(StoreError) -> RowCursor {
+        guard !bearer.rights.readsEverything else { return try prepare(statement) }
+        guard !isClosed else { throw .closed }
+        // In this order: what was read of the schema must not be older than the epoch that it is noted for.
+        if epoch.current != knownEpoch { try forgetSchema() }
+        let hold = try SchemaHold(connection)
+        let visible = try visibleSchemas.schema(for: bearer.rights, of: connection, version: hold.version)
+        guard let own = try visible.admit(statement.sql) else {
+            let cursor = try prepare(statement)
+            cursor.held = hold
+            return cursor
+        }
+        try statement.bind(to: own, allowsMissingNames: true)
+        let cursor = RowCursor(own, statement, visible.connection)
+        cursor.held = visible
+        return cursor
+    }
+
+    private func compile(_ statement: Statement) throws(StoreError) -> PreparedStatement {
+        while true {
+            do throws(StoreError) { return try connection.userStatement(statement.sql) } catch {
+                guard try tables.addMissing(error) else { throw error }
+            }
+        }
+    }
+
+    /// Lets go of the queries that were compiled for another schema.
+    private func forgetSchema() throws(StoreError) {
+        let current = epoch.current
+        connection.dropStatements()
+        tables.forgetTables()
+        visibleSchemas.forget()
+        // SQLite compares what it knows of the schema with the file when a statement runs, not when one is compiled.
+        _ = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = ''")
+        knownEpoch = current
+    }
+
+    /// Serves versions to a peer, as `Store.perform(.read)` does.
+    public func read(_ request: ReadRequest) -> StoreResult {
+        do throws(StoreError) {
+            guard !isClosed else { throw .closed }
+            connection.boundValues(false)
+            defer { connection.boundValues(true) }
+            let current = try clocks.current()
+            if request.audit != nil { options.giveRetentions(to: current.catalog) }
+            return try VersionReader(clocks: current, limits: options.limits, refreshesClocks: true, postponed: notes.postponed).read(
+                request)
+        } catch {
+            return .failed(reason: error.description)
+        }
+    }
+
+    public var interrupter: Interrupter { connection.interrupter }
+
+    /// Closes the connection, once its cursors are gone. May be called twice.
+    public func close() {
+        guard !isClosed else { return }
+        isClosed = true
+        visibleSchemas.forget()
+        clocks.close()
+        connection.close()
+    }
+}

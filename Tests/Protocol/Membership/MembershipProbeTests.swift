@@ -142,7 +142,7 @@ import Testing
         #expect(outputs.time(of: .probeTimeout(sequence: sequence)) == bench.now + .milliseconds(1_500))
         bench.receive(.acknowledgement(sequence: sequence, subject: Bench.record(target).actor, digest: .zero), from: target)
         #expect(bench.machine.prober.localHealth == 1)
-        for _ in 0..<20 { bench.machine.adjustDoubt(by: 1) }
+        for _ in 0..<20 { bench.machine.prober.adjustLocalHealth(by: 1) }
         #expect(bench.machine.prober.localHealth == bench.machine.configuration.healthCap)
     }
 

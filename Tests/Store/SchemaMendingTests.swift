@@ -4,6 +4,7 @@
 
 import Testing
 
+@testable import PatinaSchema
 @testable import PatinaStore
 
 @Suite("Schema mending")

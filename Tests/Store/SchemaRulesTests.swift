@@ -4,6 +4,7 @@
 import PatinaProtocol
 import Testing
 
+@testable import PatinaSchema
 @testable import PatinaStore
 
 @Suite("Schema rules")

@@ -4,7 +4,7 @@ import Glibc
 ///
 /// SQLite's authorizer sees only the rewritten text, so the client's own text is checked here first. Stored schemas keep their calls.
 package enum HelperFunctions {
-    /// Those that `DateCalls` and `NewerCalls` write.
+    /// The functions that `DateRewriter` and `SQLRewriter` insert.
     static let ofRewrittenCalls: Set<String> = [
         DateCalls.formatFunction, DateCalls.modifierFunction, DateCalls.resultFunction, CalendarFunctions.floorFunction,
         CalendarFunctions.partFunction, NewerFunctions.textFunction, NewerFunctions.validFunction,
@@ -23,7 +23,7 @@ package enum HelperFunctions {
     package static func refusal(of text: [UInt8]) -> String? {
         guard text.withUnsafeBytes({ mentionsPatina($0) }) else { return nil }
         var scanner = SQLScanner(text)
-        // Also without a parenthesis behind the name: a rewritten `if(…)` would supply one.
+        // A name counts even without a following parenthesis, because a rewritten `if(…)` would supply one.
         while let token = scanner.next() {
             guard token.kind == .word || token.kind == .quotedName else { continue }
             let name = folded(scanner.name(of: token))
@@ -34,7 +34,7 @@ package enum HelperFunctions {
         return nil
     }
 
-    /// Whether the text has `patina_` in any letter case, as all of these names do. It saves nearly every statement the scan.
+    /// Whether the text contains `patina_` in any case, as all these names do. This lets nearly every statement skip the scan.
     private static func mentionsPatina(_ text: UnsafeRawBufferPointer) -> Bool {
         guard let start = text.baseAddress else { return false }
         var place = 6
@@ -47,7 +47,7 @@ package enum HelperFunctions {
 }
 
 extension AllowedSQL {
-    /// Why a client may not call the function; nil when it may. SQLite gives the name in small letters.
+    /// The reason why a client may not call the function, or nil. SQLite passes the name in lower case.
     ///
     /// SQLite compiles the rewritten text, so `HelperFunctions` pass here. They are refused in the text that the client wrote.
     package static func refusal(of function: UnsafePointer<CChar>) -> String? {

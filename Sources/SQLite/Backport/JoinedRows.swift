@@ -1,11 +1,13 @@
 import CSQLite
 
-/// What `string_agg` and the aggregates of JSONB have of a group, or of the frame of a window: the bytes of its rows, one behind the other.
+/// The state of `string_agg` and the JSONB aggregates: the concatenated rows of a group or window frame.
+///
+/// Needed before SQLite 3.45, and until 3.53.4 where the library hides its JSON aggregates.
 final class JoinedRows {
     private var content: SQLBytes
-    /// Two numbers of 32 bits for each row: the bytes of its separator, and its own.
+    /// Two 32-bit lengths for each row: its separator and its content.
     private var lengths = SQLBytes(limit: Int(Int32.max))
-    /// What is in front of these has left the frame. It is taken away when it is the greater part, so that each byte is moved once.
+    /// Data before these offsets has left the frame. It is removed once it exceeds half of the buffer, so each byte is moved once.
     private var (firstByte, firstRow) = (0, 0)
 
     private init(_ call: OpaquePointer?) { content = SQLBytes(for: call) }
@@ -23,7 +25,7 @@ final class JoinedRows {
 
     private func length(_ number: Int) -> Int { Int(lengths.bytes.loadUnaligned(fromByteOffset: 4 * number, as: UInt32.self)) }
 
-    /// Adds a row. The separator stands before it unless it is the first.
+    /// Appends a row, preceded by the separator unless it is the first.
     static func add(_ row: UnsafeRawBufferPointer, separator: UnsafeRawBufferPointer? = nil, to call: OpaquePointer?) throws(CallFailure) {
         guard let slot = slot(call, makes: true) else { throw .code(SQLITE_NOMEM) }
         let joined = slot.pointee?.takeUnretainedValue() ?? JoinedRows(call)
@@ -36,7 +38,7 @@ final class JoinedRows {
             .storeBytes(of: (UInt32(between?.count ?? 0), UInt32(row.count)), as: (UInt32, UInt32).self)
     }
 
-    /// The first row leaves the frame, and the separator behind it.
+    /// Removes the first row and the separator after it from the frame.
     static func removeFirst(of call: OpaquePointer?) throws(CallFailure) {
         guard let joined = of(call), joined.rows > 0 else { return }
         joined.firstByte += joined.length(2 * joined.firstRow + 1) + (joined.rows > 1 ? joined.length(2 * joined.firstRow + 2) : 0)
@@ -51,9 +53,9 @@ final class JoinedRows {
         }
     }
 
-    /// Gives the result: text, which is NULL without rows, or a container of JSONB. A function with user data gives that as JSON text.
+    /// Sets the result: text (NULL without rows) or a JSONB container. A function with user data returns the container as JSON text.
     ///
-    /// - Parameter isLast: SQLite asks no more, and what was gathered goes.
+    /// - Parameter isLast: true for the final call, which frees the state.
     static func give(to call: OpaquePointer?, in container: JSONB.Kind?, isLast: Bool) {
         defer { if isLast { slot(call, makes: false)?.pointee.take()?.release() } }
         let joined = of(call)

@@ -1,22 +1,23 @@
 import CSQLite
 
-/// The calls in a text that no function of ours can answer for an older SQLite, written so that it understands them.
+/// Rewrites the calls in SQL text that an older SQLite lacks and that a user-defined function cannot emulate.
 ///
-/// - `if` and `iif` become CASE, which evaluates no more than it needs.
-/// - `timediff` has SQLite read its times: only SQLite knows the present one of a statement, and where that may be read.
-/// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become others.
-/// - `json_each` and `json_tree`, which are tables and take values as they come, get JSONB as text.
+/// - `if` and `iif` become CASE, which evaluates lazily. Needed before SQLite 3.49.
+/// - The arguments of `timediff` are wrapped in `julianday`, because only SQLite knows a statement's current time and where it may be read.
+///   Needed before 3.43.
+/// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become equivalents. Needed before 3.46.
+/// - `json_each` and `json_tree` receive JSONB as text. Needed before 3.45.
 package struct NewerCalls {
     /// The text to compile.
     package private(set) var text: [UInt8] = []
     package private(set) var changes: [RewrittenCall] = []
 
-    /// Parentheses within each other up to which a text is looked at. The parser of an older SQLite takes no more.
+    /// The deepest nesting of parentheses that is examined. The parser of an older SQLite accepts no more.
     static let depthLimit = 100
 
     private struct Call {
         var function: String
-        /// Where its name begins, in the client's text and in the new one.
+        /// The offset of the name in the client's text and in the rewritten text.
         var (source, start): (Int, Int)
         /// Where its arguments begin in the new text.
         var arguments: [Int]
@@ -26,18 +27,18 @@ package struct NewerCalls {
     private let isSchema: Bool
     private let version: Int32
 
-    /// What to compile in the place of a text, with `DateCalls` too; nil when it is good as it is. Throws for what cannot be had.
+    /// Applies this rewriter and `DateRewriter`. Returns nil if the text needs no change, and throws if it cannot be emulated.
     ///
-    /// - Parameter isSchema: for a CREATE TABLE or CREATE INDEX, of which as little is changed as can be: other programs read it.
+    /// - Parameter isSchema: true for CREATE TABLE and CREATE INDEX. Other programs read these, so they are changed as little as possible.
     package static func fit(_ sql: [UInt8], isSchema: Bool = false) throws(StoreError) -> (text: [UInt8], changes: [RewrittenCall])? {
         let newer = try NewerCalls(sql, isSchema: isSchema)
         guard let dates = try DateCalls(newer?.text ?? sql, isSchema: isSchema) else { return newer.map { ($0.text, $0.changes) } }
         return (dates.text, dates.changes + (newer?.changes ?? []))
     }
 
-    /// Nil when the text is good as it is.
+    /// Returns nil if the text needs no change.
     ///
-    /// - Parameter version: SQLite's, as it numbers them.
+    /// - Parameter version: SQLite's version number.
     package init?(_ sql: [UInt8], isSchema: Bool = false, version: Int32 = sqlite3_libversion_number()) throws(StoreError) {
         guard version < 3_049_000, sql.withUnsafeBytes({ DateCalls.mayCall($0) }) else { return nil }
         (source, self.isSchema, self.version) = (sql, isSchema, version)
@@ -47,7 +48,7 @@ package struct NewerCalls {
     /// False when the parentheses are too deep.
     private mutating func change() throws(StoreError) -> Bool {
         var scanner = SQLScanner(source)
-        // Nil for parentheses that are no call of these.
+        // Nil for a parenthesis that is not a call of a rewritable function.
         var open: [Call?] = []
         var (copied, calls, isChanged) = (0, 0, false)
         var before: SQLScanner.Token?
@@ -100,19 +101,19 @@ package struct NewerCalls {
         return DateCalls.namesTable(word, isSchema: isSchema) && !(word == "." && function.hasPrefix("json_")) ? nil : function
     }
 
-    /// Remembers an outermost call that is another one now.
+    /// Records an outermost call that was rewritten.
     private mutating func note(_ call: Call, end: Int) {
         let old = String(decoding: source[call.source..<end], as: UTF8.self)
-        // A long INSERT has the same in each row.
+        // A multi-row INSERT repeats the same call in each row.
         let isKnown = changes.last?.old == old
-        // Tells it from an equal call that the client wrote.
+        // A marker comment distinguishes the rewrite from an identical call that the client wrote.
         if !isSchema { text.insert(contentsOf: Array("/*n\(changes.count - (isKnown ? 1 : 0))*/".utf8), at: text.count - 1) }
         if !isKnown { changes.append(RewrittenCall(new: String(decoding: text[call.start...], as: UTF8.self), old: old)) }
     }
 
     // MARK: Calls
 
-    /// What stands in the place of a call; nil when it stays. Arguments keep their order, as parameters without a number need it.
+    /// The replacement for a call; nil if it needs none. Arguments keep their order, because unnumbered parameters depend on it.
     private func rewritten(_ call: Call, _ given: [ArraySlice<UInt8>]) throws(StoreError) -> [UInt8]? {
         var arguments = given.map { String(decoding: $0, as: UTF8.self) }
         var function = call.function
@@ -146,7 +147,7 @@ package struct NewerCalls {
         return Array("\(function)(\(arguments.joined(separator: ",")))".utf8)
     }
 
-    /// The text of an argument that is nothing but one in quotes.
+    /// The content of an argument that is a single string literal.
     private static func literal(_ argument: String) -> String? {
         var scanner = SQLScanner(Array(argument.utf8))
         guard let token = scanner.next(), token.kind == .string, scanner.next() == nil else { return nil }
@@ -155,7 +156,7 @@ package struct NewerCalls {
 
     // MARK: Modifiers
 
-    /// A time and its modifiers; nil when SQLite knows them all, or nobody does.
+    /// Rewrites a time value and its modifiers. Returns nil if there is nothing to translate.
     private func fit(time arguments: [String]) throws(StoreError) -> [String]? {
         let modifiers = arguments.dropFirst().map { Self.literal($0).map(folded) }
         var result = [arguments[0]]
@@ -169,14 +170,14 @@ package struct NewerCalls {
             }
             let shift = CalendarShift(modifier)
             if modifier == "floor" {
-                // Which days it takes back only a shift right before it tells, or the time itself.
+                // `floor` can be emulated only directly after the time value or after a known shift.
                 if place == 0 {
                     result = try floored(result, months: 0, &floors)
                 } else if modifiers[place - 1].map(CalendarShift.settlesDay) != true {
                     throw refuse("the date modifier 'floor' behind this one")
                 }
             } else if modifier == "ceiling" {
-                // It is what SQLite does by itself.
+                // `ceiling` is SQLite's default behaviour.
                 result.append("'+0 days'")
             } else if let shift, modifiers.dropFirst(place + 1).first == "floor" {
                 result = try floored(result, months: shift.months, &floors) + shift.rest.map(quotedText)
@@ -191,10 +192,10 @@ package struct NewerCalls {
         return isChanged ? result : nil
     }
 
-    /// Bytes of a call of `timediff` that is written three times.
+    /// The maximum length of a `timediff` call used as a modifier, which is repeated three times.
     private static let longestDifference = 2_000
 
-    /// The three modifiers that stand for a call of `timediff`; nil for other arguments, and where SQLite takes it as it is.
+    /// The three modifiers that replace a `timediff` call; nil for other arguments, or if SQLite supports it.
     private func parts(ofDifference argument: String) throws(StoreError) -> [String]? {
         var scanner = SQLScanner(Array(argument.utf8))
         guard version < 3_043_000, let name = scanner.next(), folded(scanner.name(of: name)) == "timediff",
@@ -211,7 +212,7 @@ package struct NewerCalls {
     private func floored(_ arguments: [String], months: Int, _ floors: inout Int) throws(StoreError) -> [String] {
         floors += 1
         guard floors <= 8 else { throw refuse("the date modifier 'floor' more than 8 times in a call") }
-        // What asks for fractions is for the call outside. A time that is written out may be no day of the calendar, and stays as it is.
+        // `subsec` has to apply to the outer call. A literal time may be an invalid calendar date, and is left unchanged.
         let showsFractions = arguments.contains { Self.literal($0).map(DateModifiers.isFraction) == true }
         let time = "strftime('%Y-%m-%d %H:%M:%f',\(arguments.joined(separator: ",")))"
         return ["\(CalendarFunctions.floorFunction)(\(time), \(months))", "'+0 days'"] + (showsFractions ? ["'subsec'"] : [])

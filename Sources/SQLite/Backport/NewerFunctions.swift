@@ -1,26 +1,29 @@
 import CSQLite
 
-/// The functions that Corrosion's SQLite has, for a system whose SQLite is older.
+/// Defines the SQL functions that Corrosion's bundled SQLite has and an older system library lacks.
 ///
-/// They have their own names, so a schema that calls them is that of a newer SQLite, too. A connection gets them when SQLite first misses
-/// one: who calls none pays nothing.
+/// They keep their standard names, so a schema that calls them also works with a newer SQLite. A connection registers them when SQLite
+/// first reports one as missing, so other connections pay nothing.
+///
+/// This backport is frozen: add nothing to it. Each function can go at the version in its `since`; the last ones are `unistr` (3.50) and
+/// the fix for `concat_ws` (3.50.2). The `patina_…` helpers have to stay as long as stored schemas may call them.
 package enum NewerFunctions {
     typealias Body = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
 
-    /// `json_valid` with flags, as schemas have it: to an older SQLite a file is malformed in which one of its functions has other
-    /// arguments, and a function that it does not know is in the way only where it is needed.
+    /// The name of two-argument `json_valid` in schemas. An older SQLite reports a malformed database if a built-in function has the wrong
+    /// argument count, but tolerates an unknown function until it is called.
     static let validFunction = "patina_json_valid"
     /// `JSONBFunctions.decode`
     static let textFunction = "patina_json_text"
 
     private static let flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS
-    /// Of functions that ask whether arguments are JSON, and say so of results; SQLites before 3.45 pass the last flag over.
+    /// The flags of functions that read and set the JSON subtype. SQLite before 3.45 ignores the last flag.
     static let jsonFlags = flags | SQLITE_SUBTYPE | 0x100_0000
 
     private struct Scalar {
         let name: String
         let counts: [Int32]
-        /// The SQLite that has it, as it numbers its versions. What none has may stand in a schema, and is there with all.
+        /// The first SQLite version with this function. Patina's own helpers may occur in a schema and are always defined.
         let since: Int32
         let body: @Sendable (OpaquePointer?, SQLArguments) throws(CallFailure) -> Void
 
@@ -41,7 +44,7 @@ package enum NewerFunctions {
                 try TextFunctions.concatenate(call, values, isSeparated: true)
             },
             Scalar("if", [-1], since: 3_048_000, TextFunctions.choose),
-            // With any count it would stand in for SQLite's own with three.
+            // A variadic definition would shadow the built-in one with three arguments.
             Scalar("iif", [2], since: 3_048_000, TextFunctions.choose),
             Scalar("iif", Array(4...9), since: 3_049_000, TextFunctions.choose),
             Scalar("unistr", [1], since: 3_050_000, TextFunctions.unescape),
@@ -65,10 +68,10 @@ package enum NewerFunctions {
         }
     }
 
-    /// Those that make one value of many rows.
+    /// The backported aggregate functions.
     package static let aggregates = ["string_agg", "jsonb_group_array", "jsonb_group_object"]
 
-    /// Whether SQLite says that it misses a function, in a statement or in the schema.
+    /// Whether SQLite's message reports a missing function, in a statement or in the schema.
     static func isMissing(_ message: String) -> Bool {
         // Other errors may quote what a client wrote.
         let isOfSchema = message.hasPrefix("malformed database schema") || message.hasPrefix("error in ")
@@ -136,7 +139,7 @@ package enum NewerFunctions {
         let remove: Body = { call, _, _ in
             CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
         }
-        // `JoinedRows` gives JSON as text for a function that has user data.
+        // `AggregateBuffer` returns JSON text for a function that has user data.
         let asText = UnsafeMutableRawPointer(bitPattern: name.hasPrefix("jsonb") ? 0 : 1)
         if name.hasSuffix("array") {
             return sqlite3_create_window_function(
@@ -153,11 +156,11 @@ extension Connection {
     /// What a statement is told during which SQLite compiled something, and missed a function that is there now.
     static let lateFunctions = "the schema changed while the statement began: ask again"
 
-    /// Defines `NewerFunctions` and `DateFunctions` now. False when they were there, or cannot be had.
+    /// Registers `BackportedFunctions` and `DateFunctions`. Returns false if they were registered already, or on failure.
     @discardableResult
     package func addNewerFunctions() -> Bool {
         if hasNewerFunctions { return false }
-        // They stay with the connection, and are no statement's memory.
+        // They belong to the connection, so they are not charged to the current statement.
         hasNewerFunctions = QueryMemory.forPages {
             guard (try? DateFunctions.install(on: self)) != nil else { return false }
             return NewerFunctions.install(on: handle) && NextVersionFunctions.install(on: self)
@@ -165,7 +168,7 @@ extension Connection {
         return hasNewerFunctions
     }
 
-    /// What went wrong in compiling a text; nil when SQLite missed a function, and it is worth another try.
+    /// The error of a failed compilation; nil if a missing function has just been registered and the caller should retry.
     func compileError(_ code: Int32, text: @autoclosure () -> [UInt8], sql: String?) -> StoreError? {
         let (said, error) = (errorMessage, self.error(code, sql: sql))
         return NewerFunctions.isMissing(said) && addNewerFunctions() ? nil : NewerSyntax.explained(error, in: text())
@@ -173,7 +176,7 @@ extension Connection {
 }
 
 extension PreparedStatement {
-    /// What went wrong in running it. To be asked before it is reset.
+    /// The error of a failed step. Call this before resetting the statement.
     package func runError(_ code: Int32) -> StoreError {
         let (message, error) = (connection.errorMessage, connection.error(code, sql: sql))
         if NewerFunctions.isMissing(message), connection.addNewerFunctions() {

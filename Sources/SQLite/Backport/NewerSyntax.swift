@@ -1,12 +1,14 @@
 import CSQLite
 
-/// What a newer SQLite takes and this one cannot be taught: errors about it say what it is, and what to write instead.
+/// Explains errors caused by newer SQL syntax that cannot be emulated, and suggests what to write instead.
+///
+/// The last of these features, `jsonb_each`, arrives in SQLite 3.51.
 enum NewerSyntax {
     private static func lacks(_ what: String, since: String, _ advice: String) -> String {
         "SQLite \(DateModifiers().versionText) has no \(what), which came with \(since): \(advice)"
     }
 
-    /// Says of a text that SQLite does not compile what it would need. Other errors stay as they are.
+    /// Adds the explanation to a compilation error. Other errors are returned unchanged.
     static func explained(_ error: StoreError, in text: @autoclosure () -> [UInt8]) -> StoreError {
         guard case .sqlite(let code, let message, let sql) = error, let reason = reason(message, text) else { return error }
         return .sqlite(code: code, message: "\(message): \(reason)", sql: sql)
@@ -36,7 +38,7 @@ enum NewerSyntax {
     /// The first function that has ORDER BY among its arguments.
     private static func orderedAggregate(_ text: [UInt8]) -> String? {
         var scanner = SQLScanner(text)
-        // Nil for parentheses that are no call.
+        // Nil for a parenthesis that is not a call.
         var open: [String?] = []
         var last: SQLScanner.Token?
         while let token = scanner.next(), open.count <= NewerCalls.depthLimit {
@@ -52,10 +54,10 @@ enum NewerSyntax {
         return nil
     }
 
-    /// Bytes of a statement with its parameters that are looked through for JSON5.
+    /// How many bytes of a statement, with its parameters expanded, are searched for JSON5.
     private static let searchLimit = 1 << 20
 
-    /// Why a statement has found malformed JSON, when one of its texts or parameters is JSON5; nil otherwise.
+    /// Explains a "malformed JSON" error if a literal or parameter of the statement is JSON5; nil otherwise.
     static func refusalOfJSON5(in statement: PreparedStatement) -> String? {
         guard sqlite3_libversion_number() < 3_042_000, let expanded = sqlite3_expanded_sql(statement.handle) else { return nil }
         defer { sqlite3_free(expanded) }
@@ -66,7 +68,7 @@ enum NewerSyntax {
             guard token.kind == .string else { continue }
             let isJSON5 = Array(scanner.name(of: token).utf8).withUnsafeBytes { text in
                 var encoder = JSONBEncoder(text, into: SQLBytes(limit: 2 * searchLimit))
-                // A word like 'nan' was hardly meant as JSON.
+                // A bare word like 'nan' was probably not meant as JSON.
                 guard text.contains(where: { $0.equals("{") || $0.equals("[") }), (try? encoder.encode()) == true else { return false }
                 return encoder.isJSON5
             }

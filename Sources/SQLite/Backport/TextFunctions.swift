@@ -1,13 +1,13 @@
 import CSQLite
 import Glibc
 
-/// The functions for text and blobs that SQLite got from 3.41 on.
+/// Implements the text and blob functions that SQLite added from 3.41 to 3.50. `BackportedFunctions` lists the version of each.
 enum TextFunctions {
     static func octetLength(_ call: OpaquePointer?, _ arguments: SQLArguments) {
         if sqlite3_value_type(arguments[0]) != SQLITE_NULL { sqlite3_result_int(call, sqlite3_value_bytes(arguments[0])) }
     }
 
-    /// `concat`, and `concat_ws`, whose first argument stands between the others.
+    /// `concat`, and `concat_ws`, whose first argument is the separator.
     static func concatenate(_ call: OpaquePointer?, _ arguments: SQLArguments, isSeparated: Bool) throws(CallFailure) {
         guard arguments.count > (isSeparated ? 1 : 0) else { throw .argumentCount(isSeparated ? "concat_ws" : "concat") }
         var separator = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -26,7 +26,7 @@ enum TextFunctions {
         result.give(to: call, asText: true)
     }
 
-    /// `if` and `iif` as another SQLite has left them in a schema. `NewerCalls` writes all others as CASE, which evaluates less.
+    /// `if` and `iif` in a schema that a newer SQLite wrote. Elsewhere `SQLRewriter` turns them into CASE, which evaluates lazily.
     static func choose(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
         guard arguments.count >= 2 else { throw .argumentCount("if") }
         for place in stride(from: 0, to: arguments.count - 1, by: 2) where sqlite3_value_double(arguments[place]) != 0 {
@@ -70,7 +70,7 @@ enum TextFunctions {
         guard let text = try UnsafeRawBufferPointer.text(of: arguments[0]) else { return }
         var result = SQLBytes(for: call)
         var place = 0
-        // Behind a zero nothing is an escape.
+        // Escapes after a NUL are not interpreted.
         while let found = text[place...].firstIndex(where: { $0 == 0 || $0.equals("\\") }), text[found] != 0 {
             try result.append(text[place..<found])
             let letter = text[padded: found + 1]

@@ -2,10 +2,10 @@ import CSQLite
 import PatinaCore
 
 extension Statement {
-    /// Binds the parameters without copying them: this statement has to outlive their use, until the compiled one is cleared.
+    /// Binds the parameters without copying them. This value has to stay alive until the compiled statement is cleared.
     ///
-    /// Each parameter of the statement has to be given, and nothing else may be: SQLite would write NULL for one that is missing.
-    /// - Parameter allowsMissingNames: of a query, which loses nothing. Programs count on NULL there.
+    /// The parameters have to match the statement exactly, because SQLite would write NULL for a missing one.
+    /// - Parameter allowsMissingNames: true for queries, where no data can be lost and clients rely on the NULL.
     package func bind(to statement: PreparedStatement, allowsMissingNames: Bool = false) throws(StoreError) {
         let count = Int(sqlite3_bind_parameter_count(statement.handle))
         switch parameters {
@@ -49,7 +49,7 @@ extension Statement {
         return .parameter(message: message, sql: sql)
     }
 
-    /// With its sigil; nil for a plain question mark, and for a number that is left out.
+    /// The name with its prefix character; nil for a plain `?` and for an unused number.
     private static func name(_ number: Int, _ statement: PreparedStatement) -> String? {
         sqlite3_bind_parameter_name(statement.handle, Int32(clamping: number)).map { String(cString: $0) }
     }

@@ -1,15 +1,15 @@
 import CSQLite
 
-/// What tells that a database has changed.
+/// Counters that show whether a database has changed.
 extension Connection {
-    /// Changes whenever the database does, by whomever; valid within a transaction and right after one.
+    /// Changes with every commit of any connection. Valid within a transaction and right after one.
     package var pagerVersion: UInt32 {
         var version: UInt32 = 0
         sqlite3_file_control(handle, nil, SQLITE_FCNTL_DATA_VERSION, &version)
         return version
     }
 
-    /// Changes with the commits of other connections alone.
+    /// Changes only when another connection commits.
     package func dataVersion() throws(StoreError) -> Int64 {
         let statement = try statement(.dataVersion)
         defer { statement.reset() }

@@ -4,17 +4,17 @@ extension Connection {
     /// The file of the database, as its VFS opened it.
     package var databaseFile: UnsafeMutablePointer<sqlite3_file>? { file(SQLITE_FCNTL_FILE_POINTER) }
 
-    /// The file of the write-ahead log; nil when there is none, or nothing was read yet.
+    /// The WAL file; nil if there is none or the connection has not read yet.
     package var logFile: UnsafeMutablePointer<sqlite3_file>? { file(SQLITE_FCNTL_JOURNAL_POINTER) }
 
     private func file(_ which: Int32) -> UnsafeMutablePointer<sqlite3_file>? {
         var found: UnsafeMutablePointer<sqlite3_file>?
-        // Without a name it is the main database, and no names are compared.
+        // A nil name selects the main database without a string comparison.
         guard sqlite3_file_control(handle, nil, which, &found) == SQLITE_OK, found?.pointee.pMethods != nil else { return nil }
         return found
     }
 
-    /// Makes what was written to a file of this connection durable.
+    /// Syncs one of this connection's files to disk.
     package func sync(_ file: UnsafeMutablePointer<sqlite3_file>?) throws(StoreError) {
         guard let file else { return }
         let code = file.pointee.pMethods.pointee.xSync(file, SQLITE_SYNC_NORMAL)

@@ -2,42 +2,42 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// One SQLite connection with its caches of compiled statements. One thread at a time.
+/// A SQLite connection and its caches of compiled statements. Only one thread may use it at a time.
 ///
-/// Every connection is opened here, and gets `FunctionGuards` unless it is made by `unguarded`.
+/// Every connection is opened here. It gets `FunctionGuards` unless it is created with `unguarded`.
 @usableFromInline package final class Connection {
     @usableFromInline package let handle: OpaquePointer
-    /// Tells whether a statement asked for the time; nil where nobody wants to know.
+    /// Detects whether a statement read the current time; nil unless requested.
     package let clockWatch: ClockWatch?
-    /// What errors call the database.
+    /// The name of the database in error messages.
     package let name: String
-    /// Statements of ours, by text.
+    /// Patina's own statements, by SQL text.
     @exclusivity(unchecked) private var internalStatements: [String: PreparedStatement] = [:]
-    /// Those of every transaction, found without a look at their text.
+    /// Indexed by `TransactionStatement`.
     @exclusivity(unchecked) private var transactionStatements: [PreparedStatement?] = Array(
         repeating: nil, count: TransactionStatement.allCases.count)
     /// The owner's frequent statements, by the numbers that it gave them.
     @usableFromInline @exclusivity(unchecked) var numberedStatements: [PreparedStatement?] = []
     @exclusivity(unchecked) private var userStatements: StatementCache
-    /// Tables get guards against programs that are not us. False where no other program can get at the database.
+    /// Whether replicated tables get guards against writes by other programs. False if no other program can reach the database.
     package var makesGuards = true
-    /// Another program has left triggers or statistics, with which a statement may do more, or take another way, than it says.
+    /// Another program has added triggers or statistics, so a statement may have side effects or an unexpected plan.
     package var isForeignlyShaped = false
-    /// `ExactValues` has made a trigger at some time.
+    /// `ExactValues` has created a temporary trigger on this connection.
     package var mayHaveTemporaryTriggers = false
-    /// Tables that get their guards later, all at once; nil: each gets them at once.
+    /// Tables whose guards will be created later in one batch; nil if guards are created immediately.
     package var unguarded: [String]?
-    /// It has `NewerFunctions`.
+    /// `BackportedFunctions` are registered.
     package var hasNewerFunctions = false
-    /// The version that the open transaction becomes; nil for connections that run none of clients.
+    /// Returns the version that the open transaction will get; nil on connections that run no client transactions.
     package var nextVersion: (() throws(StoreError) -> UInt64)?
-    /// For connections that run the queries of clients. The writer asks it by itself, for their statements only.
+    /// Set on connections that run client queries. The writer calls the diagnoser itself, and only for client statements.
     package var corruptionDiagnoser: (any CorruptionDiagnoser)?
     package let interrupter: Interrupter
     private var isClosed = false
 
-    /// The function that the guards of replicated tables call: only our connections define it, so that a plain `sqlite3` that
-    /// tries to write fails while it compiles the statement, with an error that says why.
+    /// The function that the guards of replicated tables call. Only Patina's connections define it, so a write from a plain `sqlite3` fails
+    /// to compile, and the name in the error explains why.
     package static let guardFunction = "this_table_is_replicated_and_written_only_through_patina"
 
     /// Opens the database with SQLite's own functions. `Connection+Opening.swift` describes the parameters and adds the guards.
@@ -86,7 +86,7 @@ import PatinaCore
         if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
     }
 
-    /// SQLite as another program opens it. Input from a client or a peer can crash its functions, so the caller has to check that first.
+    /// Opens a connection with SQLite's unmodified functions. Untrusted input can crash those, so the caller has to validate it first.
     package static func unguarded(_ location: StoreLocation = .file(":memory:")) throws(StoreError) -> Connection {
         try Connection(
             unguarded: location, readOnly: false, userStatementLimit: 0, joinsLogWrites: false, watchesClock: false, hasLookaside: true)
@@ -94,8 +94,8 @@ import PatinaCore
 
     deinit { close() }
 
-    /// Closes the connection. Statements that somebody still holds, of open cursors, keep it half alive until they go. May be called
-    /// twice; afterwards nothing may be compiled.
+    /// Closes the connection. SQLite defers the close until open cursors release their statements. Calling this twice is harmless, but
+    /// nothing may be compiled afterwards.
     package func close() {
         guard !isClosed else { return }
         isClosed = true
@@ -104,7 +104,7 @@ import PatinaCore
         sqlite3_close_v2(handle)
     }
 
-    /// After a change of the schema: statements name columns that may be others now.
+    /// Empties the statement caches. Call this after a schema change, which may have changed the columns.
     package func dropStatements() {
         internalStatements.removeAll()
         transactionStatements = Array(repeating: nil, count: TransactionStatement.allCases.count)
@@ -114,7 +114,7 @@ import PatinaCore
 
     // MARK: Statements
 
-    /// A statement of ours. Compiled once, kept until the schema changes.
+    /// Returns one of Patina's own statements, compiled once and cached until the schema changes.
     package func statement(_ sql: String) throws(StoreError) -> PreparedStatement {
         if let known = internalStatements[sql] { return known }
         let statement = try prepareUncached(sql)
@@ -148,7 +148,7 @@ import PatinaCore
         return statement
     }
 
-    /// Runs a statement of ours that has no parameters and is not worth keeping.
+    /// Runs one of Patina's own statements without parameters, and does not cache it.
     package func execute(_ sql: String) throws(StoreError) {
         do { try prepareUncached(sql).run() } catch {
             // VACUUM compiles the schema while it runs.
@@ -191,8 +191,7 @@ import PatinaCore
         return (statement.map { PreparedStatement($0, self) }, rest)
     }
 
-    /// Compiles the next statement of a script, whose text starts at `offset`. Returns nil for blanks and comments, and where the
-    /// statement ends.
+    /// Compiles the statement of a script that starts at `offset`. Returns it, or nil for white space and comments, and its end offset.
     package func prepareNext(_ script: [UInt8], from offset: Int) throws(StoreError) -> (statement: PreparedStatement?, end: Int) {
         var statement: OpaquePointer?
         var end = script.count
@@ -211,7 +210,7 @@ import PatinaCore
         return (statement.map { PreparedStatement($0, self) }, end)
     }
 
-    /// Where in the text that failed to compile the error is; nil when SQLite does not say.
+    /// The byte offset of the last compilation error; nil if SQLite reports none.
     package var errorOffset: Int? {
         let offset = sqlite3_error_offset(handle)
         return offset >= 0 ? Int(offset) : nil
@@ -219,14 +218,14 @@ import PatinaCore
 
     // MARK: State and errors
 
-    /// Bytes of a database file that are read without system calls: as many as SQLite maps. Of a larger file the rest is read by calls.
+    /// How much of a database file is memory-mapped: SQLite's maximum. The rest of a larger file is read with system calls.
     package static let mappedBytes = 2_147_418_112
 
-    /// Bytes that a value or a row may take in a user's statement, those in between included: `hex(zeroblob(400000000))` fails before it
-    /// takes any memory. Has room for a row with 16 values of `Limits.valueBytes`.
+    /// The maximum size of a value or row in a client's statement, including intermediate values, so `hex(zeroblob(400000000))` fails
+    /// before it allocates. A row with 16 values of `Limits.valueBytes` fits.
     static let largestRow: Int32 = 256 << 20
 
-    /// Bounds what the statements of users may make, or lifts the bound for our own, which handle whatever is there.
+    /// Applies the size limit for client statements, or lifts it for Patina's own, which must handle any stored value.
     package func boundValues(_ isBounded: Bool) {
         sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, isBounded ? Self.largestRow : .max)
         if !isBounded { interrupter.liftPatterns() }
@@ -237,12 +236,12 @@ import PatinaCore
     /// Begins a transaction that holds the write lock from the start.
     package func beginWriting() throws(StoreError) { try statement(.begin).run() }
 
-    /// Ends the transaction, if one is open, and takes back what it did.
+    /// Rolls back the open transaction, if there is one.
     package func rollBack() {
         if isInTransaction { _ = try? statement(.rollBack).run() }
     }
 
-    /// What the system last said of the connection's files. The connection itself often has the error of a later call.
+    /// The last `errno` of the connection and of each of its files. The connection's own is often that of a later call.
     private var systemErrors: Set<Int32> {
         let files = [logFile, databaseFile].compactMap(\.self)
         return Set(
@@ -254,13 +253,13 @@ import PatinaCore
                 })
     }
 
-    /// SQLITE_IOERR_SHMSIZE and SQLITE_IOERR_SHMMAP, macros that Swift does not see. The system's reason is gone when SQLite reports them.
+    /// SQLITE_IOERR_SHMSIZE and SQLITE_IOERR_SHMMAP, macros that Swift does not import. `errno` is lost by the time SQLite reports them.
     private static let noRoomForIndex = SQLITE_IOERR | 19 << 8
     private static let noMemoryForIndex = SQLITE_IOERR | 21 << 8
     /// SQLITE_CORRUPT_VTAB.
     private static let corruptContent = SQLITE_CORRUPT | 1 << 8
 
-    /// Bytes of an error message that are kept. SQLite quotes whole arguments, and `QueryMemory` would not count the copies.
+    /// The length at which error messages are truncated. SQLite quotes whole arguments, and `QueryMemory` would not count the copies.
     static let longestMessage = 16 << 10
 
     /// SQLite's message for the last error.
@@ -273,22 +272,22 @@ import PatinaCore
     /// The error that SQLite has just reported as `code`.
     package func error(_ code: Int32, sql: String?) -> StoreError {
         let message = errorMessage
-        // Taken whatever the code is, so that it is never told of a later statement.
+        // Consumed for every code, so that it is never attributed to a later statement.
         let refusal = TemporaryFiles.takeRefusal()
         switch code & 0xFF {
         case SQLITE_INTERRUPT: return .interrupted
-        // Then there is no more memory for the statement.
+        // Allocations are denied to an interrupted statement.
         case SQLITE_NOMEM where interrupter.endsStatement: return .interrupted
         case SQLITE_FULL, SQLITE_CANTOPEN, SQLITE_IOERR, SQLITE_NOMEM:
             if let refusal { return .busy(message: refusal.message) }
         default: break
         }
         switch code & 0xFF {
-        // SQLite says "full" only when a write finds no room. A quota, and the log's shared index, count as errors of the disk for it.
+        // SQLite reports SQLITE_FULL only for ENOSPC on a write. An exceeded quota or a WAL index that cannot grow is an I/O error.
         case SQLITE_IOERR:
             if let reason = StoreError.wantOfRoom(systemErrors) { return .sqlite(code: SQLITE_FULL, message: reason, sql: sql) }
             return wantOfIndex(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
-        // A module says so of what it was given.
+        // A virtual table reports invalid input with this code.
         case SQLITE_CORRUPT where code == Self.corruptContent: return .sqlite(code: SQLITE_ERROR, message: message, sql: sql)
         case SQLITE_CORRUPT where code == StoreError.corruptIndexCode: return .corruptIndex(in: name, sql: sql)
         case SQLITE_CORRUPT, SQLITE_NOTADB:
@@ -310,7 +309,7 @@ import PatinaCore
         }
     }
 
-    /// A number that a one-row statement answers.
+    /// Runs a query and returns its first value as an integer, or 0 without rows.
     package func integer(_ sql: String) throws(StoreError) -> Int64 {
         let statement = try prepareUncached(sql)
         return try statement.step() ? statement.integer(0) : 0

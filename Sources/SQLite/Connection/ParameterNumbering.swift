@@ -1,11 +1,11 @@
 import CSQLite
 
-/// Finds out which of a statement's parameters stands where in its text. Asked in the order of the text.
+/// Maps the parameter tokens in a statement's text to SQLite's parameter indexes. The tokens have to be visited in order.
 package struct ParameterNumbering {
     package struct Parameter {
         /// From 1.
         package var index: Int
-        /// With its sigil; nil for a plain question mark.
+        /// The name with its prefix character; nil for a plain `?`.
         package var name: String?
     }
 
@@ -22,14 +22,14 @@ package struct ParameterNumbering {
         self.tokens = tokens
     }
 
-    /// The parameter that these tokens are; nil when they are anything else.
+    /// The parameter that these tokens consist of; nil if they are anything else.
     package mutating func parameter(_ value: ArraySlice<SQLScanner.Token>) -> Parameter? {
         while position < value.startIndex { _ = next() }
         guard value.startIndex == position, let found = next(), position == value.endIndex else { return nil }
         return found
     }
 
-    /// Reads a token; nil when it is no parameter.
+    /// Consumes a token. Returns nil if it is not a parameter.
     package mutating func next() -> Parameter? {
         guard position < tokens.count else { return nil }
         let token = tokens[position]

@@ -1,20 +1,22 @@
 import CSQLite
 import PatinaCore
 
-/// A compiled statement of one connection. Finalized with its last reference.
+/// A compiled statement of one connection, finalized when the last reference is released.
+///
+/// The store calls the bind, step and column methods for every row, so the small ones are inlinable.
 @usableFromInline package final class PreparedStatement {
     @usableFromInline package let handle: OpaquePointer
     /// Keeps the connection open for as long as the statement lives.
     package let connection: Connection
-    /// What was changed in a user's text before it was compiled.
+    /// The calls that were rewritten in the client's text before compilation.
     package var rewrittenCalls: [RewrittenCall] = []
     @usableFromInline var borrowsLarge = false
-    /// `columnNames`, until SQLite compiles the statement anew.
+    /// The cached `columnNames`, valid until SQLite recompiles the statement.
     @exclusivity(unchecked) private var knownNames: (compilations: Int32, names: [String])?
     /// What the connection's owner has worked out about the statement. It lives as long as the statement, also in the cache.
     @exclusivity(unchecked) package var attachment: AnyObject?
 
-    /// Memory that it takes while it rests, as SQLite counts it. Asked for once: that takes microseconds.
+    /// The memory that the idle statement uses. Cached, because measuring it takes microseconds.
     package private(set) lazy var bytes = Int(sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0))
 
     package init(_ handle: OpaquePointer, _ connection: Connection) {
@@ -43,7 +45,7 @@ import PatinaCore
         }
     }
 
-    /// Binds without a copy: the value has to live unchanged until `forgetBorrowed`.
+    /// Binds without copying. The value has to stay alive and unchanged until `clearBindings`.
     @inline(__always)
     @inlinable package func bindBorrowed(_ index: Int32, _ value: Value) throws(StoreError) {
         let code: Int32
@@ -66,18 +68,18 @@ import PatinaCore
         if code != SQLITE_OK { try check(code) }
     }
 
-    /// Content of so many bytes is not copied by `bindSparingly`.
+    /// The size from which `bindSparingly` does not copy a value.
     private static let largeBytes = 16 << 10
 
-    /// Binds a copy of a small value, and a large one as `bindBorrowed` does: it has to live unchanged until `forgetLarge`. Otherwise a
-    /// statement that is kept would keep a copy of the last one.
+    /// Copies a small value and borrows a large one, which has to stay alive and unchanged until `clearLargeBindings`. Otherwise a cached
+    /// statement would retain a copy of the last large value.
     package func bindSparingly(_ index: Int32, _ value: Value) throws(StoreError) {
         guard value.contentBytes >= Self.largeBytes else { return try bind(index, value) }
         borrowsLarge = true
         try bindBorrowed(index, value)
     }
 
-    /// Lets go of what `bindSparingly` has not copied.
+    /// Clears the bindings if `bindSparingly` has borrowed a value.
     @inlinable package func forgetLarge() {
         guard borrowsLarge else { return }
         borrowsLarge = false
@@ -91,7 +93,7 @@ import PatinaCore
         if code != SQLITE_OK { try check(code) }
     }
 
-    /// As above.
+    /// Binds text without copying, under the same condition.
     @inlinable package func bindBorrowed(_ index: Int32, text bytes: UnsafeRawBufferPointer) throws(StoreError) {
         guard let base = bytes.baseAddress, bytes.count > 0 else { return try check(sqlite3_bind_text(handle, index, "", 0, nil)) }
         let code = sqlite3_bind_text64(
@@ -99,7 +101,7 @@ import PatinaCore
         if code != SQLITE_OK { try check(code) }
     }
 
-    /// Lets go of what `bindBorrowed` bound.
+    /// Clears all bindings, which releases borrowed values.
     @inlinable package func forgetBorrowed() { sqlite3_clear_bindings(handle) }
 
     package func bind(_ index: Int32, blob: [UInt8]) throws(StoreError) {
@@ -165,7 +167,7 @@ import PatinaCore
 
     // MARK: Columns of the present row. Indexes count from 0.
 
-    /// How often SQLite has compiled the statement anew by itself, because the schema had changed.
+    /// How often SQLite has recompiled the statement after a schema change.
     package var compilations: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
     package var columnNames: [String] {
         if let known = knownNames, known.compilations == compilations { return known.names }
@@ -174,7 +176,7 @@ import PatinaCore
         knownNames = (compilations, names)
         return names
     }
-    /// The text that was compiled for a user's.
+    /// The text that was compiled for the client's `sql`.
     package func compiledText(of sql: String) -> String { rewrittenCalls.isEmpty ? sql : self.sql }
     /// The highest number of a parameter.
     package var parameterCount: Int { Int(sqlite3_bind_parameter_count(handle)) }

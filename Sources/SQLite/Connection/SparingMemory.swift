@@ -1,20 +1,20 @@
 import Glibc
 
 extension Connection {
-    /// What this connection keeps of pages, and of a sort, while `sparingMemory` runs something.
+    /// The size of the page cache and sort buffer during `withBoundedMemory`.
     private static let littleCacheKiB: Int64 = 32 << 10
 
-    /// Runs what may write or sort a whole table, in memory that does not grow with the table: changed pages go to the log before the
-    /// transaction ends, and sorts to files. Where there is no place for such files, or too little, sorts are kept in memory.
+    /// Runs work that may write or sort a whole table, in memory that does not grow with the table: changed pages spill to the WAL, and
+    /// sorts to temporary files. If those files are unavailable or run out of space, the sorts are retried in memory.
     ///
-    /// To be called outside of a transaction. The connection's temporary tables and triggers are gone afterwards.
+    /// Call this outside a transaction. It drops the connection's temporary tables and triggers.
     ///
-    /// - Parameter orFails: nothing is sorted in memory then.
+    /// - Parameter orFails: true to fail instead of sorting in memory.
     package func sparingMemory<Result>(orFails: Bool = false, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         let cache = try integer("PRAGMA cache_size")
         func run(_ storage: String) throws(StoreError) -> Result {
             defer {
-                // None of these can fail for want of anything.
+                // These settings need no resources, so they cannot fail.
                 for setting in ["temp_store = MEMORY", "cache_size = \(cache)"] { try? execute("PRAGMA \(setting)") }
             }
             try execute("PRAGMA temp_store = \(storage)")
@@ -25,17 +25,17 @@ extension Connection {
         if orFails { return try run("FILE") }
         guard hasTemporaryFiles else { return try run("MEMORY") }
         do throws(StoreError) { return try run("FILE") } catch {
-            // What a temporary file lacks is told as `busy`. Of which disk is full SQLite does not say.
+            // A failed temporary file is reported as `busy`. SQLite does not report which disk is full.
             let mayBeOfFiles = if case .busy = error { true } else { error.isOutOfSpace }
             guard mayBeOfFiles else { throw error }
             return try run("MEMORY")
         }
     }
 
-    /// Whether there is any place for temporary files: that beside the database counts, too.
+    /// Whether a temporary file can be created anywhere, including the database's directory.
     private var hasTemporaryFiles: Bool {
         guard let opened = TemporaryFiles.open() else {
-            // Nobody asked for it.
+            // Discards the recorded failure, which belongs to no statement.
             _ = TemporaryFiles.takeRefusal()
             return false
         }

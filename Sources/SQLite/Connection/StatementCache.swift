@@ -1,27 +1,27 @@
 import Glibc
 
-/// The statements of users that ran last, up to a limit. Few enough to be searched one by one.
+/// An LRU cache of compiled client statements, small enough for a linear search.
 ///
-/// Their memory is bounded, too: a compiled statement takes 10 to 40 times what its text does. One whose text is long has its values in
-/// it, and will hardly come again.
+/// Its memory is bounded too, because a compiled statement is 10 to 40 times as large as its text. Long statements are not cached: they
+/// contain literal values and are unlikely to recur.
 package struct StatementCache {
     package static let longestText = 16 << 10
-    /// Bytes of all of them: has room for a hundred INSERTs or UPDATEs of 200 columns, or as many queries of 60.
+    /// The total size limit. It fits 100 INSERTs or UPDATEs of 200 columns, or 100 queries of 60 columns.
     static let allBytes = 4 << 20
 
     private struct Entry {
         let sql: String
-        /// Of the text, so that only one that is equal is compared with it.
+        /// The hash of the text, which avoids most string comparisons.
         let hash: UInt64
         let statement: PreparedStatement
     }
 
     package let limit: Int
-    /// The one that ran last, apart from the others: most often it runs again.
+    /// The most recent statement, kept separately because it is the most likely to run again.
     private var newest: (sql: String, statement: PreparedStatement)?
-    /// The others; the one that ran last is at the end.
+    /// The other statements, oldest first.
     private var statements: [Entry] = []
-    /// Of all of them.
+    /// The total size of the cached statements.
     package private(set) var bytes = 0
 
     package init(limit: Int) { self.limit = limit }
@@ -30,7 +30,7 @@ package struct StatementCache {
         sql.utf8.withContiguousStorageIfAvailable { keyHash(UnsafeRawBufferPointer($0)) } ?? UInt64(sql.utf8.count)
     }
 
-    /// Texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
+    /// Compares bytes. Swift's `==` treats canonically equivalent Unicode strings as equal, but SQLite does not.
     package static func haveSameBytes(_ left: String, _ right: String) -> Bool {
         let isSame = left.utf8.withContiguousStorageIfAvailable { left in
             right.utf8.withContiguousStorageIfAvailable { right in
@@ -41,7 +41,7 @@ package struct StatementCache {
         return isSame == true
     }
 
-    /// Takes a statement out, so that a cursor that is still open never shares it.
+    /// Removes and returns a statement, so that an open cursor never shares it.
     package mutating func take(_ sql: String) -> PreparedStatement? {
         if let last = newest, Self.haveSameBytes(last.sql, sql) {
             newest = nil

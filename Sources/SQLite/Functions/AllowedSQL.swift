@@ -1,10 +1,11 @@
 import CSQLite
 import Glibc
 
-/// What statements of clients may call: one list for queries, transactions, followed queries and schema files.
+/// The allowlist of SQL functions and virtual table modules for clients. It applies to queries, transactions, subscriptions and schema
+/// files.
 ///
-/// Whatever is not in it is refused, and so is a function that a newer SQLite brings, until somebody has looked at it. Some that SQLite is
-/// built with take addresses of the process, show what others ask, or write: no client has a use for them.
+/// Everything else is refused, including functions of a newer SQLite until they have been reviewed. Some built-in functions accept memory
+/// addresses, reveal other clients' statements, or write.
 package enum AllowedSQL {
     package static let functions: Set<String> = [
         // Operators and conditions.
@@ -21,7 +22,7 @@ package enum AllowedSQL {
         "upper", "zeroblob",
         // Time.
         "current_date", "current_time", "current_timestamp", "date", "datetime", "julianday", "strftime", "time", "timediff", "unixepoch",
-        // Many rows.
+        // Aggregate and window functions.
         "avg", "count", "cume_dist", "dense_rank", "first_value", "group_concat", "lag", "last_value", "lead", "max", "median", "min",
         "nth_value", "ntile", "percent_rank", "percentile", "percentile_cont", "percentile_disc", "rank", "row_number", "string_agg", "sum",
         "total",
@@ -33,13 +34,13 @@ package enum AllowedSQL {
         // The connection and the library.
         "changes", "last_insert_rowid", "sqlite_compileoption_get", "sqlite_compileoption_used", "sqlite_source_id", "sqlite_version",
         "total_changes",
-        // Of tables for full-text search that were there before the database was ours.
+        // For full-text search tables that existed before Patina took over the database.
         "bm25", "fts5_source_id", "highlight", "matchinfo", "offsets", "snippet",
-        // Ours.
+        // Corrosion's and cr-sqlite's functions, which Patina implements.
         "corro_json_contains", "crsql_db_version", "crsql_next_db_version", "crsql_peek_next_db_version", "crsql_site_id",
     ]
 
-    /// Those that Debian's SQLite has and nobody may call, and why.
+    /// The functions of Debian's SQLite that are refused, with the reason.
     package static let refusedFunctions: [String: String] = [
         "fts3_tokenizer": "it shows addresses of the agent's process and takes others, which SQLite then calls",
         "fts5": "it is for programs that are linked with SQLite", "load_extension": "it loads code into the agent",
@@ -49,15 +50,15 @@ package enum AllowedSQL {
         "sqlite_log": "it writes into the log of the agent's process", "sqlite_offset": "it shows where the file has a row",
     ]
 
-    /// Modules behind tables: what a connection for clients keeps of those that SQLite is built with. The tables `pragma_…` have modules
-    /// that SQLite makes when somebody names them, and only for PRAGMAs that read.
+    /// The built-in virtual table modules that client connections keep. SQLite creates the `pragma_…` modules on demand, and only for
+    /// read-only PRAGMAs.
     package static let modules: [String] = [
         "json_each", "json_tree", "jsonb_each", "jsonb_tree",
-        // Nobody can make tables with these, but a database may have had some before it was ours.
+        // Clients cannot create such tables, but a database may have had them before Patina took it over.
         "fts3", "fts4", "fts5", "fts5vocab", "rtree", "rtree_i32",
     ]
 
-    /// Those that Debian's SQLite has and that are taken away, and why.
+    /// The modules of Debian's SQLite that are removed, with the reason.
     package static let refusedModules: [String: String] = [
         "bytecode": "it shows how statements of others are compiled", "dbstat": "it reads every page of the file",
         "fts3tokenize": "it calls what fts3_tokenizer() was given", "fts4aux": "it shows the insides of an index",
@@ -70,8 +71,8 @@ package enum AllowedSQL {
             + (refusedFunctions[name] ?? "it is not among those that clients may call, which docs/reference/http-api.md names")
     }
 
-    /// Why schema files may not have a CREATE TABLE or CREATE INDEX, for a function that it calls; nil when they may. SQLite asks nobody
-    /// about the functions of DEFAULT clauses.
+    /// The reason why a CREATE TABLE or CREATE INDEX is refused for a function that it calls, or nil. The text is scanned because SQLite
+    /// does not call the authorizer for DEFAULT clauses.
     package static func refusal(ofSchema text: [UInt8]) -> String? {
         var scanner = SQLScanner(text)
         var last: (before: String, token: SQLScanner.Token)?
@@ -99,16 +100,16 @@ package enum AllowedSQL {
         return names
     }()
 
-    /// Takes the modules away that clients may not use. To be called before the connection gets those of ours.
+    /// Removes the modules that clients may not use. Call this before registering Patina's own modules.
     package static func dropModules(of connection: Connection) {
         var kept = moduleNames
         kept.withUnsafeMutableBufferPointer { _ = sqlite3_drop_modules(connection.handle, $0.baseAddress) }
     }
 
-    /// `modules` as SQLite takes them. Made once, and only read.
+    /// `modules` as a null-terminated C array. Immutable once created.
     nonisolated(unsafe) private static let moduleNames = modules.map { strdup($0).map { UnsafePointer($0) } } + [nil]
 
-    /// Says of a table that SQLite does not find why it is not there. Other errors stay as they are.
+    /// Turns "no such table" for a removed module into an error with the reason. Other errors are returned unchanged.
     static func explained(_ error: StoreError) -> StoreError {
         guard case .sqlite(_, let message, let sql) = error else { return error }
         for prefix in ["no such table: ", "no such module: "] where message.hasPrefix(prefix) {

@@ -3,10 +3,10 @@ import PatinaCore
 
 /// The cr-sqlite functions that return the version of the open transaction. They are defined on first use, to keep opening fast.
 package enum NextVersionFunctions {
-    /// In cr-sqlite the first one also uses the number up; here only a transaction that changes something does.
+    /// In cr-sqlite the first function also consumes the number. In Patina only a transaction with changes does.
     package static let names = ["crsql_next_db_version", "crsql_peek_next_db_version"]
 
-    /// Does nothing but for the connection that writes. False when there is no memory.
+    /// Has an effect only on the writing connection. Returns false if memory ran out.
     package static func install(on connection: Connection) -> Bool {
         guard connection.nextVersion != nil else { return true }
         let body: @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void = { call, _, _ in
@@ -23,7 +23,7 @@ package enum NextVersionFunctions {
 }
 
 extension Connection {
-    /// Gives SQLite what a function comes to, or why it fails.
+    /// Runs the body of an SQL function whose user data is its connection, and passes the result or error to SQLite.
     package static func answer(_ call: OpaquePointer?, _ body: (Connection) throws(StoreError) -> Value) {
         guard let context = sqlite3_user_data(call) else { return }
         do throws(StoreError) {

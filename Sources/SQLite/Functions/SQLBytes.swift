@@ -4,17 +4,17 @@ import Glibc
 /// The arguments of a call of an SQL function.
 package typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
 
-/// Why a call of an SQL function has no result.
+/// The error of an SQL function that is implemented in Swift.
 package enum CallFailure: Error {
     case message(String)
-    /// Of SQLite: no memory, too big, interrupted.
+    /// A SQLite result code: out of memory, too big, or interrupted.
     case code(Int32)
 
     static let malformedJSON = CallFailure.message("malformed JSON")
 
     static func argumentCount(_ function: String) -> CallFailure { .message("wrong number of arguments to function \(function)()") }
 
-    /// Runs the body of a function, and tells SQLite when it fails.
+    /// Runs the body of a function and reports its error to SQLite.
     static func reporting(to call: OpaquePointer?, _ body: () throws(CallFailure) -> Void) {
         do { try body() } catch {
             switch error {
@@ -27,7 +27,8 @@ package enum CallFailure: Error {
     }
 }
 
-/// Bytes that a function puts together, in SQLite's memory: `QueryMemory` counts them, and they are no more than a value may have.
+/// A growable buffer for the result of an SQL function. It uses SQLite's allocator, so `QueryMemory` counts it, and it enforces the
+/// connection's length limit.
 struct SQLBytes: ~Copyable {
     private var start: UnsafeMutableRawPointer?
     private var capacity = 0
@@ -42,7 +43,7 @@ struct SQLBytes: ~Copyable {
     /// Valid until the next change.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 
-    /// Puts room for `new` bytes in the place of a part, and returns where it begins.
+    /// Replaces a range with `new` uninitialized bytes and returns their address.
     mutating func replace(_ part: Range<Int>, byRoomFor new: Int) throws(CallFailure) -> UnsafeMutableRawPointer {
         let needed = count - part.count + new
         guard needed <= limit else { throw .code(SQLITE_TOOBIG) }
@@ -78,7 +79,7 @@ struct SQLBytes: ~Copyable {
         for digit in [byte >> 4, byte & 15] { try append(byte: digit < 10 ? 48 + digit : 87 + digit) }
     }
 
-    /// As UTF-8, also what is no character.
+    /// Appends a code point as UTF-8, even if it is not a valid Unicode scalar.
     mutating func append(character number: UInt32) throws(CallFailure) {
         if number < 0x80 { return try append(byte: UInt8(number)) }
         let (lead, following): (UInt32, Int) = number < 0x800 ? (0xC0, 1) : number < 0x10000 ? (0xE0, 2) : (0xF0, 3)
@@ -88,7 +89,7 @@ struct SQLBytes: ~Copyable {
 
     mutating func removeAll() { count = 0 }
 
-    /// Makes them the result of a call, without a copy. Nothing is left.
+    /// Transfers the buffer to SQLite as the result of a call, without copying. The buffer is empty afterwards.
     mutating func give(to call: OpaquePointer?, asText: Bool) {
         defer { (start, capacity, count) = (nil, 0, 0) }
         guard let start else { return asText ? sqlite3_result_text(call, "", 0, nil) : sqlite3_result_zeroblob(call, 0) }
@@ -101,17 +102,17 @@ struct SQLBytes: ~Copyable {
 }
 
 extension UnsafeRawBufferPointer {
-    /// A value as text, which a zero follows; nil for NULL. A blob is text from then on, also in later rows where it is a constant.
+    /// A value as NUL-terminated text; nil for NULL. This converts a blob in place, which also affects later rows if it is a constant.
     package static func text(of value: OpaquePointer?) throws(CallFailure) -> UnsafeRawBufferPointer? {
         if sqlite3_value_type(value) == SQLITE_NULL { return nil }
         guard let text = sqlite3_value_text(value) else { throw .code(SQLITE_NOMEM) }
         return UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(value)))
     }
 
-    /// The byte at a place, and zero behind the end.
+    /// The byte at an offset, or zero past the end.
     package subscript(padded place: Int) -> UInt8 { place < count ? self[place] : 0 }
 
-    /// What so many hexadecimal digits come to; nil when there are fewer.
+    /// Parses this many hexadecimal digits; nil if there are fewer.
     package func hexadecimal(at place: Int, digits: Int) -> UInt32? {
         var number: UInt32 = 0
         for offset in 0..<digits {
@@ -126,6 +127,6 @@ extension UInt8 {
     var isDecimalDigit: Bool { self >= 48 && self <= 57 }
     var hexadecimalDigit: UInt8? { isDecimalDigit ? self - 48 : self | 32 >= 97 && self | 32 <= 102 ? (self | 32) - 87 : nil }
 
-    /// Whether it is this letter of ASCII.
+    /// Whether the byte is this ASCII character.
     func equals(_ letter: Unicode.Scalar) -> Bool { UInt32(self) == letter.value }
 }

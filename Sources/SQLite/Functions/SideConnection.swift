@@ -1,13 +1,13 @@
 import CSQLite
 import Glibc
 
-/// An empty database on which a function of ours has one of SQLite's own do a part of its work. A thread gets one when it first asks.
+/// A per-thread empty database on which Patina's SQL functions call the built-in functions that they shadow. Opened on first use.
 final class SideConnection {
     private let connection: Connection
     /// The expressions that are compiled.
     private var known: Set<String> = []
 
-    /// Compiled statements that are kept. Beyond it all are let go.
+    /// The number of cached statements. The cache is emptied when it is exceeded.
     private static let statementLimit = 64
 
     private static let ofThread: pthread_key_t = {
@@ -20,7 +20,7 @@ final class SideConnection {
 
     deinit { connection.close() }
 
-    /// What stands for a parameter. Both are copied.
+    /// The value of a parameter. Both kinds are copied.
     enum Parameter {
         case value(OpaquePointer?)
         case text(UnsafeRawBufferPointer)
@@ -45,14 +45,14 @@ final class SideConnection {
             guard code == SQLITE_OK else { throw .code(code) }
         }
 
-        /// The value, which lasts as long as the question.
+        /// Returns the result, which is valid until `SideConnection.evaluate` returns.
         func answer() throws(CallFailure) -> OpaquePointer? {
             do { _ = try statement.step() } catch { throw SideConnection.failure(error) }
             return sqlite3_column_value(statement.handle, 0)
         }
     }
 
-    /// Lets `body` evaluate an expression, whose values may be as long as those of the call. It must not ask another question meanwhile.
+    /// Passes a compiled expression to `body`, with the length limit of the calling connection. Calls must not be nested.
     static func ask<Result>(
         _ expression: String, for call: OpaquePointer?, _ body: (Question) throws(CallFailure) -> Result
     ) throws(CallFailure) -> Result {

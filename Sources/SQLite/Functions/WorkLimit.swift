@@ -3,7 +3,7 @@ package enum WorkLimit {
     /// Steps that a call may take: about a second.
     private static let steps = 2_000_000_000
 
-    /// Why it takes too long to go through so many bytes once for each of some others; nil when it does not.
+    /// The error message if `size` times `steps` exceeds the limit; nil otherwise.
     package static func refusal(of name: String, bytes size: Int, times steps: Int, _ others: String) -> String? {
         if !size.multipliedReportingOverflow(by: steps).overflow, size * steps <= Self.steps { return nil }
         return "\(name)() of \(size) bytes and \(steps) \(others) takes too long: make several of it"

@@ -1,8 +1,9 @@
 import CSQLite
 
-/// A function of SQLite that can take minutes in one call, which nothing interrupts: it works as always, but refuses such calls, and the
-/// ones that follow once its statement is to end. SQLite's own does the work, on a connection beside the one that asks, where it can no
-/// longer be called.
+/// Wraps a built-in function that can run for minutes in one uninterruptible call, such as `json_patch` or `printf`.
+///
+/// The wrapper rejects calls that would take too long, and all calls of an interrupted statement. It shadows the built-in function, so it
+/// evaluates the other calls on a separate connection.
 final class BoundedFunction {
     /// What the time of a call grows with.
     private enum Work {
@@ -14,9 +15,9 @@ final class BoundedFunction {
 
     /// The characters that one `printf` call may append: about a second of work.
     private static let letters = 50_000_000
-    /// The flag of functions whose results may be JSON; older SQLites pass it over.
+    /// SQLITE_RESULT_SUBTYPE, for functions that may return JSON. Older versions ignore it.
     private static let givesSubtype: Int32 = 0x100_0000
-    /// What SQLite calls JSON.
+    /// The subtype with which SQLite marks JSON values.
     private static let json: UInt32 = 74
 
     private let name: String
@@ -37,25 +38,25 @@ final class BoundedFunction {
         scratch?.close()
     }
 
-    /// SQLite appends each letter by itself, also once the text is longer than any may be. From 3.41 on it does not.
+    /// Before 3.41, SQLite appends repeated characters one by one, even after the text has exceeded the length limit.
     static let boundsLetters = sqlite3_libversion_number() < 3_041_000
 
-    /// `printf` answers NULL, not an error, for a text that is too long. Clients and merges have different length limits, so they would
-    /// compute different entries for an index. Here it has one limit for both.
+    /// `printf` returns NULL, not an error, if the text is too long. Clients and merges have different length limits and would compute
+    /// different index entries, so the wrapper uses one limit for both.
     private static let fixesLength = sqlite3_libversion_number() < 3_053_004
 
-    /// Newer SQLites have the others.
+    /// Only the functions that this SQLite has are wrapped.
     private static let all: [(name: String, work: Work)] = [
         ("json_patch", .members), ("jsonb_patch", .members), ("unhex", .bytes), ("printf", .letters), ("format", .letters),
     ].filter { AllowedSQL.ofLibrary.contains($0.name) && ($0.work != .letters || fixesLength) }
 
-    /// Puts them in the place of SQLite's.
+    /// Registers the wrappers under the built-in names.
     static func install(on connection: Connection) throws(StoreError) {
         for (name, work) in all { try BoundedFunction(name, work, connection.interrupter).install(on: connection) }
     }
 
     private func install(on connection: Connection) throws(StoreError) {
-        // SQLite lets go of the function, also when this fails.
+        // SQLite releases the context even if registration fails.
         let code = sqlite3_create_function_v2(
             connection.handle, name, work == .letters ? -1 : 2,
             SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS | (work == .members ? Self.givesSubtype : 0),
@@ -115,7 +116,7 @@ final class BoundedFunction {
     private func prepared(_ count: Int32, for call: OpaquePointer?) throws(StoreError) -> PreparedStatement {
         let opened = if let scratch { scratch } else { try Connection.unguarded() }
         scratch = opened
-        // Texts are as long as they may be where the function is called, but see `fixesLength`.
+        // Uses the caller's length limit, except as described at `fixesLength`.
         let limit = work == .letters ? Connection.largestRow : sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1)
         sqlite3_limit(opened.handle, SQLITE_LIMIT_LENGTH, limit)
         if let statement = statements[count] { return statement }

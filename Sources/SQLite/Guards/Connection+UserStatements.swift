@@ -1,5 +1,5 @@
 extension Connection {
-    /// A statement of a user, from the cache or compiled. Give it back with `recycle` when it has been reset.
+    /// Returns a client's statement from the cache, or checks and compiles it. Return it with `recycle` after resetting it.
     package func userStatement(_ sql: String) throws(StoreError) -> PreparedStatement {
         interrupter.boundPatterns(for: sql)
         if let known = cachedUserStatement(sql) { return known }
@@ -14,7 +14,7 @@ extension Connection {
         let (statement, rest) = try prepareForClient(sql)
         guard let statement else { throw .statementRefused(message: "the statement is empty", sql: sql) }
         guard rest.allSatisfy({ " \t\r\n;".utf8.contains($0) }) else {
-            // A comment behind the statement is fine; a second statement is not.
+            // A trailing comment is allowed, but a second statement is not.
             let (second, _) = try prepare(String(decoding: rest, as: UTF8.self), persistent: false)
             if second != nil { throw .statementRefused(message: "more than one statement in one string", sql: sql) }
             return statement
@@ -25,13 +25,13 @@ extension Connection {
     private func prepareForClient(_ sql: String) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
         do throws(StoreError) {
             if DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)) {
-                // What SQLite does not take is judged as it was written.
+                // If the rewritten text does not compile, the error should refer to the original.
                 if let (statement, rest) = try? prepare(String(decoding: calls.text, as: UTF8.self), persistent: true) {
                     statement?.rewrittenCalls = calls.changes
                     return (statement, rest)
                 }
                 let written = try prepare(sql, persistent: true)
-                // There SQLite would say NULL to a modifier that it does not know.
+                // The original compiles, but SQLite would return NULL for an unsupported modifier.
                 _ = try DateCalls(Array(sql.utf8))
                 return written
             }

@@ -1,15 +1,15 @@
 import CSQLite
 import Glibc
 
-/// How long `printf` takes, wherever its format and its numbers come from: `%.100c` appends a letter a hundred times, and a format of
-/// megabytes may have a million parts.
+/// Estimates the work of a `printf` call from its actual arguments. `%.100c` appends a character 100 times, and a format of several
+/// megabytes may have a million specifiers.
 enum FormatWork {
-    /// What a part takes besides, be it a number with all of its digits.
+    /// The fixed cost of a specifier, enough for a number with all its digits.
     private static let part = 64
 
-    /// As many letters as would take that long; somewhat more than `limit` where it is longer than that.
+    /// The work, measured in appended characters. Counting stops once it exceeds `limit`.
     ///
-    /// - Parameter arguments: the format, and what it is about.
+    /// - Parameter arguments: the format and its arguments.
     static func letters(_ arguments: UnsafeBufferPointer<OpaquePointer?>, limit: Int) -> Int {
         guard let first = arguments.first, var text = sqlite3_value_text(first) else { return 0 }
         var (letters, next) = (0, 1)

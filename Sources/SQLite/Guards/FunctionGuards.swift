@@ -1,8 +1,8 @@
 import CSQLite
 
-/// Replaces the functions of SQLite that some input can crash, or keep busy past every timeout.
+/// Replaces the built-in SQL functions that some input can crash or keep busy beyond any timeout.
 ///
-/// Any connection may evaluate what users wrote, in an index, a default or a generated column, so `Connection` installs them when it opens.
+/// Any connection may evaluate users' expressions in an index, a default or a generated column, so every connection installs them.
 enum FunctionGuards {
     static func install(on connection: Connection) throws(StoreError) {
         let database = connection.handle

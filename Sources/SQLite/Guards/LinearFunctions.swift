@@ -1,11 +1,11 @@
 import CSQLite
 import Glibc
 
-/// Functions of SQLite whose time grows with the product of two lengths, in versions that answer the same and take the sum.
+/// Replaces `instr`, `replace` and `trim`, which take quadratic time in SQLite, with equivalents that take linear time.
 ///
-/// An interruption ends a statement between two steps of SQLite's machine, and a call is one step: `instr` of some megabytes would keep the
-/// connection for minutes, whatever the statement may take. LIKE and GLOB stay SQLite's own, because it uses indexes for no others;
-/// `QueryMemory` bounds their patterns.
+/// SQLite checks for interruption between VDBE instructions, and a function call is one instruction. So `instr` on a few megabytes would
+/// block the connection for minutes, regardless of any timeout. LIKE and GLOB are not replaced, because SQLite uses indexes only for the
+/// built-in ones; `Interrupter` limits their patterns instead.
 enum LinearFunctions {
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>
     private typealias Function = @convention(c) (OpaquePointer?, Int32, Arguments?) -> Void
@@ -17,7 +17,7 @@ enum LinearFunctions {
         static let right = Sides(rawValue: 2)
     }
 
-    /// To be called before the connection has compiled anything that is kept.
+    /// Call this before the connection caches any statement.
     static func install(on connection: Connection) throws(StoreError) {
         try add("instr", 2, to: connection) { call, _, arguments in LinearFunctions.find(call, arguments) }
         try add("replace", 3, to: connection) { call, _, arguments in LinearFunctions.replace(call, arguments) }
@@ -47,7 +47,7 @@ enum LinearFunctions {
         guard (textType == SQLITE_BLOB) != (partType == SQLITE_BLOB) else {
             return answer(call, text, part, isText: textType != SQLITE_BLOB)
         }
-        // Of a text and a blob both count as text, without a change of the arguments.
+        // If only one argument is a blob, both are compared as text. Copies avoid converting the arguments in place.
         let copies = (sqlite3_value_dup(text), sqlite3_value_dup(part))
         defer {
             sqlite3_value_free(copies.0)
@@ -66,7 +66,7 @@ enum LinearFunctions {
         guard let start, wantedCount <= count else { return sqlite3_result_int(call, 0) }
         var place = 0
         if isText, isContinuation(wanted[0]) {
-            // SQLite looks where characters begin, and at the start.
+            // SQLite matches only at the start of the text and at character boundaries.
             if memcmp(start, wanted, wantedCount) != 0 { return sqlite3_result_int(call, 0) }
         } else {
             guard let found = memmem(start, count, wanted, wantedCount) else { return sqlite3_result_int(call, 0) }
@@ -82,7 +82,7 @@ enum LinearFunctions {
 
     // MARK: replace
 
-    /// In older SQLites `replace(1, '', 'x')` is a number.
+    /// In older SQLite versions `replace(1, '', 'x')` returns a number.
     private static let keepsType: Bool = {
         guard let scratch = try? Connection.unguarded() else { return false }
         defer { scratch.close() }
@@ -142,7 +142,7 @@ enum LinearFunctions {
         guard let arguments, sqlite3_value_type(arguments[0]) != SQLITE_NULL, var text = sqlite3_value_text(arguments[0]) else { return }
         var count = Int(sqlite3_value_bytes(arguments[0]))
         guard let characters = sqlite3_value_text(arguments[1]) else { return }
-        // Those of one byte, as bits.
+        // A bit set of the single-byte characters to trim.
         var bytes: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
         var place = 0
         while characters[place] != 0 {
@@ -170,16 +170,16 @@ enum LinearFunctions {
         give(call, text, count)
     }
 
-    /// Bytes of characters that a call may look at: some seconds.
+    /// The bytes that one call may compare: a few seconds of work.
     private static let work = 2_000_000_000
 
-    /// With characters of several bytes. Of the given ones the first that fits counts: some may be parts of others where text is not UTF-8.
+    /// Trims multi-byte characters. The first match in the list wins, because in invalid UTF-8 one may be a part of another.
     private static func trimLong(_ call: OpaquePointer?, _ text: Bytes, _ count: Int, _ characters: Bytes, _ sides: Sides) {
         guard let interrupter = sqlite3_user_data(call).map({ Unmanaged<Interrupter>.fromOpaque($0).takeUnretainedValue() }) else { return }
         var (text, count) = (text, count)
         var (looks, pause, isOver) = (0, 1 << 20, false)
-        /// The length of the character at one end of the text; nil when it stays. The given ones are found anew each time: a list of them
-        /// would take many times their memory, and they may be as long as any text.
+        /// The length of the character to trim from one end; nil if there is none. The list is parsed again each time, because it may be as
+        /// long as any text and an index of it would take many times that memory.
         func fitting(atEnd: Bool) -> Int? {
             var next = characters
             while count > 0, next[0] != 0 {

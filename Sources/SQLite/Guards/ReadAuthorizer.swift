@@ -1,11 +1,12 @@
 import CSQLite
 
-/// Refuses what a reader must not do although SQLite calls it read-only.
+/// The SQLite authorizer of read-only connections. It denies functions outside `AllowedSQL`, and statements such as ATTACH that SQLite
+/// considers read-only although they change the connection.
 package final class ReadAuthorizer {
     package var isRestricted = false
     /// Something was refused since this was last set to false.
     package var refused = false
-    /// Which function the statement may not call, and why; nil when that was not the reason.
+    /// The reason if a function was denied; nil otherwise.
     package private(set) var refusal: String?
 
     private static let readingPragmas: Set<String> = [
@@ -27,7 +28,7 @@ package final class ReadAuthorizer {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    /// From now on what is compiled is a client's.
+    /// Starts checking: the next statements to be compiled are a client's.
     package func begin() {
         (isRestricted, refused, refusal) = (true, false, nil)
     }
@@ -42,7 +43,7 @@ package final class ReadAuthorizer {
         case SQLITE_PRAGMA:
             if let first, Self.readingPragmas.contains(String(cString: first).lowercased()) { return true }
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:
-            // SQLite says so when it connects a table-valued function. A statement that does write there is none that only reads.
+            // SQLite reports these when it connects a table-valued function. A real write is caught by the read-only check.
             if let first, ["sqlite_master", "sqlite_temp_master", "sqlite_schema"].contains(String(cString: first)) { return true }
         default: break
         }

@@ -1,20 +1,21 @@
 import CSQLite
 import PatinaCore
 
-/// Ends statements that take too many of SQLite's instructions, with `StoreError.interrupted`. It reads no clock, so that a simulation
-/// ends the same statement in every run. For the thread of the connection, which has to be open.
+/// Aborts statements that exceed a number of VDBE instructions, with `StoreError.interrupted`.
+///
+/// It reads no clock, so a simulation aborts the same statement in every run. Use it on the thread of an open connection.
 package final class StepBound {
-    /// Instructions between two looks; the bound is as exact as this.
+    /// The instructions between two checks, which is the precision of the limit.
     private static let period = 1_000
 
     private let maximum: Int
     private var left = 0
-    /// A statement was ended. Later ones get until the next look only: what never ends is likely to come again and again.
+    /// A statement was aborted. Later ones run only until the next check, because a runaway statement is likely to recur.
     private var wasReached = false
 
     package init(maximum: Int) { self.maximum = maximum }
 
-    /// Counts from nothing. `end` has to follow while this lives.
+    /// Starts counting from zero. `end` has to be called before this object is released.
     package func begin(on interrupter: Interrupter) {
         left = wasReached ? 0 : maximum
         sqlite3_progress_handler(
@@ -33,7 +34,7 @@ package final class StepBound {
         return left < 0
     }
 
-    /// Bounds all that `body` runs on the connection, together.
+    /// Applies one shared limit to everything that `body` runs on the connection.
     package func run<Result>(on connection: Connection, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         begin(on: connection.interrupter)
         defer { end(on: connection.interrupter) }

@@ -1,9 +1,9 @@
 import CSQLite
 
-/// `substr` and `substring` with two arguments.
+/// Implements `substr` and `substring` with two arguments, independently of the connection's length limit.
 ///
-/// SQLite takes the connection's length limit for the missing third argument, and that shows for a start far before the text. Clients and
-/// merges have different limits, so they would compute different index entries. This answers as SQLite does with its default limit.
+/// SQLite uses that limit as the missing third argument, which changes the result for a start far before the text. Clients and merges have
+/// different limits and would compute different index entries. This version behaves like SQLite with its default limit.
 enum SubstringFunction {
     private static let defaultLength = 1_000_000_000
 
@@ -38,7 +38,7 @@ enum SubstringFunction {
         return (max(size + start, 0), max(defaultLength + min(size + start, 0), 0))
     }
 
-    /// Passes characters as SQLite does, and stops at a NUL.
+    /// Skips characters as SQLite does, and stops at a NUL.
     private static func advance(_ text: UnsafePointer<UInt8>, by limit: Int) -> (end: UnsafePointer<UInt8>, characters: Int) {
         var (end, characters) = (text, 0)
         while end.pointee != 0, characters < limit {

@@ -2,13 +2,15 @@ import CSQLite
 import Glibc
 import Synchronization
 
-/// Stops what a connection is doing, from any thread. Stays valid, and then does nothing, after the connection is closed.
+/// Interrupts a connection's running statements from any thread. After the connection is closed it does nothing.
+///
+/// It also limits the length of LIKE and GLOB patterns, because SQLite cannot interrupt a running match.
 public final class Interrupter: Sendable {
-    /// The connection's address; nil once it is closed. The lock keeps `interrupt` and `close` apart.
+    /// The connection's address; nil once it is closed. The lock prevents `interrupt` from racing with `close`.
     private let connection: Mutex<UInt?>
     private let count = Atomic<Int>(0)
 
-    // What follows belongs to the thread that runs the connection's statements.
+    // The following properties belong to the thread that runs the connection's statements.
     package nonisolated(unsafe) let handle: OpaquePointer
     /// Nil while no statement is watched.
     nonisolated(unsafe) private var countBefore: Int?
@@ -36,10 +38,10 @@ public final class Interrupter: Sendable {
 
     // MARK: Functions of SQLite that run long
 
-    /// Runs a client's statement, or a part of it. Once the connection is interrupted the statement gets no more memory for large values,
-    /// where `QueryMemory` looks: it may call functions for minutes between two looks of SQLite's at an interruption.
+    /// Runs all or part of a client's statement. After an interruption, `QueryMemory` denies it large allocations, because it could
+    /// otherwise call functions for minutes before SQLite next checks for the interruption.
     ///
-    /// - Parameter isOver: true when the statement is to end although nobody interrupts it.
+    /// - Parameter isOver: returns true to abort the statement without an interruption.
     @inlinable public func watching<Result, Failure: Error>(
         until isOver: (() -> Bool)? = nil, _ body: () throws(Failure) -> Result
     ) throws(Failure) -> Result {
@@ -67,7 +69,7 @@ public final class Interrupter: Sendable {
         return key
     }()
 
-    /// True when the statement that is watched is to end. For the connection's thread.
+    /// True if the watched statement should abort. Only for the connection's thread.
     var endsStatement: Bool { countBefore.map { $0 != interruptions || isOver?() ?? false } ?? false }
 
     /// `endsStatement` of the statement that this thread runs.
@@ -75,27 +77,27 @@ public final class Interrupter: Sendable {
         pthread_getspecific(ofThread).map { Unmanaged<Interrupter>.fromOpaque($0).takeUnretainedValue().endsStatement } ?? false
     }
 
-    /// Whether the statement that this thread runs may have a piece of memory of this size.
+    /// Whether the statement on this thread may allocate this many bytes.
     static func admits(_ bytes: Int) -> Bool {
         guard bytes > shortText, let found = pthread_getspecific(ofThread) else { return true }
         let interrupter = Unmanaged<Interrupter>.fromOpaque(found).takeUnretainedValue()
         if interrupter.endsStatement { return false }
-        // It may become a text.
+        // The allocation may hold a text that is matched against a pattern.
         if bytes > interrupter.longestText { interrupter.boundPatterns(longestText: bytes) }
         return true
     }
 
     // MARK: LIKE and GLOB
 
-    /// Bytes of a text times bytes of a pattern that may be compared in one call, which nothing interrupts: that takes a second or two.
+    /// The maximum of text length times pattern length in one match: one or two seconds of uninterruptible work.
     private static let patternWork = 1_000_000_000
     private static let shortestPattern = 32
-    /// Texts up to this length are compared with every pattern that SQLite takes.
+    /// Texts up to this length may be matched against any pattern that SQLite accepts.
     private static let shortText = 20_000
     /// SQLite's own limit.
     private static let longestPattern = 50_000
 
-    /// Another statement of a client begins. Its literals are texts, too.
+    /// Sets the pattern limit for a new client statement, based on its longest literal.
     package func boundPatterns(for sql: String) {
         let isShort = sql.utf8.count <= Self.shortText
         if longestText == 0, isShort { return }
@@ -104,12 +106,12 @@ public final class Interrupter: Sendable {
         boundPatterns(longestText: literal <= Self.shortText ? 0 : literal)
     }
 
-    /// Statements of ours begin, and what the schema has them compare.
+    /// Lifts the pattern limit for Patina's own statements and the schema expressions that they evaluate.
     func liftPatterns() {
         if longestText > 0 { boundPatterns(longestText: 0) }
     }
 
-    /// Bytes of the longest text in such quotes, or some more. Quotes that are doubled belong to it.
+    /// An upper bound for the length of the longest literal in such quotes. Doubled quotes are part of the literal.
     private static func longestLiteral(_ text: UnsafeBufferPointer<UInt8>, _ quote: Unicode.Scalar) -> Int {
         guard let base = text.baseAddress else { return 0 }
         var (longest, length, isDoubled) = (0, 0, false)
@@ -138,7 +140,7 @@ public final class Interrupter: Sendable {
         min(longestPattern, max(shortestPattern, patternWork / max(1, bytes)))
     }
 
-    /// What SQLite's refusal of a pattern does not say; nil where its own limit is meant.
+    /// An explanation to add to SQLite's error for a long pattern; nil if SQLite's own limit applied.
     var patternBound: String? {
         let longest = Self.patternLimit(for: longestText)
         if longest == Self.longestPattern { return nil }

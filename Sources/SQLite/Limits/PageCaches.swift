@@ -1,15 +1,15 @@
 import CSQLite
 
-/// Stands in front of SQLite's page cache, for `QueryMemory`: the pages of a database that its connection keeps are no memory of the
-/// statement that happened to read them first. Those of tables that a statement makes for itself, as a sort or DISTINCT does, are.
+/// Wraps SQLite's page cache so that `QueryMemory` does not charge cached database pages to the statement that first read them. Pages of a
+/// statement's temporary tables, as for a sort or DISTINCT, are charged.
 enum PageCaches {
     fileprivate struct Front {
         var below: OpaquePointer?
-        /// Its pages can be read from a file again, and it was there before any statement of a user.
+        /// The cache is backed by a file and was not created by a client's statement.
         var isOfFile: Bool
     }
 
-    /// To be called before SQLite is used. False when that is too late.
+    /// Has to be called before SQLite is used. Returns false if that is too late.
     static func install() -> Bool {
         guard patina_sqlite3_config_getpcache2(&below) == SQLITE_OK else { return false }
         var methods = below
@@ -24,7 +24,7 @@ enum PageCaches {
         methods.xFetch = { cache, number, create in
             let front = front(cache)
             guard create != 0, front.isOfFile, QueryMemory.isCounting else { return below.xFetch(front.below, number, create) }
-            // Mostly the page is there.
+            // The page is usually cached already.
             return below.xFetch(front.below, number, 0) ?? QueryMemory.forPages { below.xFetch(front.below, number, create) }
         }
         methods.xUnpin = { below.xUnpin(front($0).below, $1, $2) }

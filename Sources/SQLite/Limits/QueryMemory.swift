@@ -3,26 +3,27 @@ import Glibc
 import PatinaCore
 import Synchronization
 
-/// Bounds what SQLite takes for the queries and transactions of users, all of them together: sorts, aggregates, values on their way.
-/// Whoever would take more fails, and leaves nothing behind.
+/// A process-wide memory budget for client queries and transactions: sorts, aggregates and intermediate values. A statement that would
+/// exceed it fails and is rolled back.
 ///
-/// SQLite has a bound of its own, which counts page caches too, and takes a lock for each piece of memory. Here only threads count that run
-/// such a statement, and only what they ask for. Each piece has its size in front of it, and who took it.
+/// SQLite's own heap limit also counts page caches, and takes a lock for each allocation. This allocator counts only the allocations of
+/// threads that run a client's statement. A header before each allocation records its size and account.
 public enum QueryMemory {
     @usableFromInline enum Taker: Int {
         case nobody = 0
         case query, transaction
-        /// A followed query that is brought up to date.
+        /// The refresh of a subscription.
         case followed
     }
 
     private static let limit = Atomic<Int>(.max)
     private static let changeLimit = Atomic<Int>(.max)
     private static let used = Atomic<Int>(0)
-    /// What transactions have of it, and what followed queries have.
+    /// The shares of transactions and of subscriptions in `used`.
     private static let usedByTransactions = Atomic<Int>(0)
     private static let usedByFollowed = Atomic<Int>(0)
-    /// So much each of these two gets although queries have taken everything. Half of it the compiled statements of transactions may have.
+    /// Transactions and subscriptions each get this much even if queries have used the whole budget. The cached statements of transactions
+    /// may take half of it.
     private static let kept = 8 << 20
     private static let head = 16
     @usableFromInline static let thread: pthread_key_t = {
@@ -31,15 +32,15 @@ public enum QueryMemory {
         return key
     }()
 
-    /// Sets the bound, for the whole process. Without it nothing is counted.
+    /// Sets the budget for the whole process. Nothing is counted until this is called.
     ///
-    /// - Returns: false when SQLite was used before: then there is no bound.
+    /// - Returns: false if SQLite was used before, in which case there is no limit.
     @discardableResult
     public static func bound(to bytes: Int) -> Bool { bound(to: bytes, largestChange: bytes > .max / 2 ? .max : 2 * bytes) }
 
-    /// As above, for whoever divides the memory.
+    /// Sets the budget and, separately, the size limit of a transaction.
     ///
-    /// - Parameter largestChange: bytes that one transaction may change, in keys and values.
+    /// - Parameter largestChange: the bytes of keys and values that one transaction may change.
     @discardableResult
     package static func bound(to bytes: Int, largestChange: Int) -> Bool {
         limit.store(bytes, ordering: .relaxed)
@@ -56,15 +57,15 @@ public enum QueryMemory {
         return patina_sqlite3_config_malloc(&methods) == SQLITE_OK && PageCaches.install()
     }()
 
-    /// What all statements have together at present.
+    /// The bytes that all statements currently use.
     package static var usedBytes: Int { used.load(ordering: .relaxed) }
 
-    /// What SQLite takes within `body` counts.
+    /// Charges SQLite's allocations within `body` to the budget.
     @inlinable public static func counted<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
         try run(as: .query, body)
     }
 
-    /// The same for a query that is followed: some memory is left for these when others have taken all.
+    /// The same for a subscription's query, which has a reserve when the budget is exhausted.
     @inlinable package static func countedForFollowing<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure)
         -> Result
     {
@@ -78,15 +79,15 @@ public enum QueryMemory {
         try run(as: .transaction, body)
     }
 
-    /// Within a statement of a transaction: what must not fail for want of memory that others have.
+    /// Runs a part of a transaction's statement that must not fail because other statements have exhausted the budget.
     @inlinable package static func uncounted<Result>(_ body: () -> Result) -> Result { isInTransaction ? run(as: .nobody, body) : body() }
 
     @usableFromInline package static var isInTransaction: Bool { taker == .transaction }
 
-    /// What the present thread asks for counts.
+    /// Whether the current thread's allocations are charged.
     static var isCounting: Bool { taker != .nobody }
 
-    /// Takes memory for what is none to SQLite, like files that the system keeps in memory. False when there is no room.
+    /// Charges memory that SQLite does not allocate, such as temporary files on tmpfs. Returns false if the budget is exhausted.
     static func takeBeside(_ count: Int) -> Bool { take(count, .query) }
     static func giveBeside(_ count: Int) { give(count, .query) }
 
@@ -103,7 +104,7 @@ public enum QueryMemory {
 
         deinit { if counted > 0 { QueryMemory.give(counted, taker) } }
 
-        /// Call it before allocating. Throws when the budget has no room, or the statement has to end.
+        /// Call this before allocating. Throws if the budget is exhausted or the statement was interrupted.
         package mutating func add(_ bytes: Int) throws(StoreError) {
             pending += bytes
             guard pending >= Self.batch else { return }
@@ -121,13 +122,13 @@ public enum QueryMemory {
         }
     }
 
-    /// The pages that a connection keeps of a database file are nobody's: they can be read again, and have a bound of their own.
+    /// Runs `body` without charging it. This is for cached database pages, which have their own limit, and for other long-lived state.
     @inlinable package static func forPages<Result>(_ body: () -> Result) -> Result { run(as: .nobody, body) }
 
-    /// Bytes that a transaction may change, in keys and values: they are kept until it commits.
+    /// The bytes of keys and values that a transaction may change. They are kept in memory until it commits.
     package static var largestChange: Int { changeLimit.load(ordering: .relaxed) }
 
-    /// Bytes of one transaction's rows for a history of changes: they are there several times while it is written.
+    /// The bytes of one transaction's rows for the change history. Several copies exist while it is written.
     package static var largestHistory: Int {
         let (limit, most) = (limit.load(ordering: .relaxed), 256 << 20)
         return limit >= most ? most : limit / 4
@@ -152,7 +153,7 @@ public enum QueryMemory {
         Taker(rawValue: (piece - head).load(fromByteOffset: 8, as: Int.self)) ?? .nobody
     }
 
-    /// False when there is no room.
+    /// Returns false if the budget is exhausted.
     private static func take(_ count: Int, _ taker: Taker) -> Bool {
         if taker == .nobody { return true }
         let all = used.add(count, ordering: .relaxed).newValue

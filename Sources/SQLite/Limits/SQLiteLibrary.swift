@@ -1,14 +1,14 @@
 import CSQLite
 
-/// The library as a whole, which this process may share with others.
+/// Process-wide settings and properties of the SQLite library, which other code in the process may also use.
 package enum SQLiteLibrary {
-    /// False when somebody has used SQLite in this process before: then it goes on counting.
+    /// False if SQLite was used earlier in this process, in which case it keeps its memory statistics.
     private static let countsNothing = patina_sqlite3_config_memstatus(0) == SQLITE_OK
 
     /// The version of the library in use, such as `3.40.1`.
     package static var version: String { String(cString: sqlite3_libversion()) }
 
-    /// Tells SQLite not to count the memory that it uses, which takes a lock for each piece: threads stand in line for it. To be called
-    /// before anything of SQLite's is, the look for a VFS included.
+    /// Disables SQLite's memory statistics, whose lock makes threads contend on every allocation. Call this before any other SQLite
+    /// function, including `sqlite3_vfs_find`.
     package static func prepare() { _ = countsNothing }
 }

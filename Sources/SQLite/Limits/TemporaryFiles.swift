@@ -2,27 +2,27 @@ import CSQLite
 import Glibc
 import Synchronization
 
-/// The files without a name into which SQLite puts what does not fit into memory: sorts, DISTINCT, tables that a query makes for itself.
+/// Places and limits the unnamed files to which SQLite spills sorts, DISTINCT and a query's temporary tables.
 ///
-/// SQLite itself bounds neither their size nor their number, and fails where it finds no directory. Here all of them together have a bound,
-/// they never take more of a disk than they leave, and where the usual directories cannot be written, or are memory, they lie beside the
-/// database. What is put into memory all the same counts as memory.
+/// SQLite limits neither their size nor their number, and fails if it finds no directory. Here they share one size limit and never use more
+/// of a disk than they leave free. If the usual directories are unwritable or in memory, the files go next to the database. Files that end
+/// up in memory anyway are charged to `QueryMemory`.
 public enum TemporaryFiles {
     private static let limit = Atomic<Int>(4 << 30)
     private static let used = Atomic<Int>(0)
-    /// Where they go when there is no better place.
+    /// The directory of the database, used if there is no better one.
     private static let lastResort = Mutex<String?>(nil)
 
-    /// Sets the bound of all files together, for the whole process.
+    /// Sets the limit on the total size of all files in the process.
     public static func bound(to bytes: Int) { limit.store(bytes, ordering: .relaxed) }
 
-    /// Bytes that are taken at present.
+    /// The bytes that are currently reserved.
     public static var bytes: Int { used.load(ordering: .relaxed) }
 
-    /// Files are taken room for in steps of this size, and the disk is looked at as often.
+    /// Space is reserved, and free disk space checked, in steps of this size.
     package static let step = 1 << 20
 
-    /// A database has been opened there.
+    /// Records the directory of a database that has been opened.
     package static func note(database path: String) {
         guard let slash = path.lastIndex(of: "/") else { return lastResort.withLock { $0 = "." } }
         let directory = slash == path.startIndex ? "/" : String(path[..<slash])
@@ -31,20 +31,20 @@ public enum TemporaryFiles {
 
     // MARK: Directories
 
-    /// Where SQLite looks, and beside the database.
+    /// The directories that SQLite tries, and then that of the database.
     private static var directories: [String] {
         let given = ["SQLITE_TMPDIR", "TMPDIR"].compactMap { (name: String) in getenv(name).map { String(cString: $0) } }
         return given + ["/var/tmp", "/usr/tmp", "/tmp"] + [lastResort.withLock { $0 }].compactMap(\.self)
     }
 
-    /// Opens a file that has no name any more. The best place is a disk.
+    /// Creates and unlinks a file, preferably on a disk.
     package static func open() -> (descriptor: CInt, isMemory: Bool)? {
         var memory: CInt?
         var reason = ENOENT
         for directory in directories {
             let descriptor = open(in: directory)
             guard descriptor >= 0 else {
-                // The others say less.
+                // Running out of descriptors is the most informative reason, so it is kept.
                 if reason != EMFILE, reason != ENFILE { reason = errno }
                 continue
             }
@@ -94,7 +94,7 @@ public enum TemporaryFiles {
 
     // MARK: Reasons
 
-    /// Why there was no file, or no room in it. SQLite's own words are those for a broken database.
+    /// Why a temporary file could not be created or extended. SQLite's own messages would suggest a damaged database.
     package enum Refusal: Int {
         case directories = 1
         case descriptors, bound, disk, memory
@@ -127,7 +127,7 @@ public enum TemporaryFiles {
 
     package static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
 
-    /// Why the present thread's statement has just failed, if it was for a temporary file. Told once.
+    /// Returns and clears the reason why a temporary file has just failed on this thread.
     static func takeRefusal() -> Refusal? {
         guard let refusal = Refusal(rawValue: Int(bitPattern: pthread_getspecific(thread))) else { return nil }
         pthread_setspecific(thread, nil)

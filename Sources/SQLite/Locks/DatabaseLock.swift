@@ -1,15 +1,15 @@
 import Glibc
 
-/// Keeps a database file for one store, by an advisory lock on a file beside it (`PATH.lock`).
+/// Gives one store exclusive use of a database, by an advisory lock on the file `PATH.lock`.
 ///
-/// SQLite lets any number of processes write in turn, but two stores would each keep bookkeeping in memory that the other
-/// one's commits make wrong. The lock is not on the database itself: closing a second descriptor of that file would drop
-/// SQLite's own locks (fcntl(2)). The kernel releases it however the process ends; the empty file stays for the next time.
+/// SQLite lets any number of processes write in turn, but two stores would invalidate each other's in-memory bookkeeping. The lock is not
+/// on the database itself, because closing a second descriptor of that file would drop SQLite's own locks (fcntl(2)). The kernel releases
+/// the lock when the process exits. The empty file stays.
 package final class DatabaseLock {
     private let descriptor: Int32
 
-    /// Nil when the file cannot be made: opening the database will then tell why. Throws `StoreError.busy` when another store
-    /// holds it, in this process or another one.
+    /// Returns nil if the lock file cannot be created; opening the database then reports why. Throws `StoreError.busy` if another store
+    /// holds the lock, in this or another process.
     package init?(path: String) throws(StoreError) {
         DatabaseFiles.restrict(beside: path)
         DatabaseFiles.make(path + ".lock", like: path)
@@ -20,7 +20,7 @@ package final class DatabaseLock {
         }
     }
 
-    /// Holds the lock while somebody reads the file and nobody may write it. Nothing is made when no store ever locked it.
+    /// Takes the lock to keep stores out while the file is read. Returns nil, and creates nothing, if there is no lock file.
     package init?(existing path: String) throws(StoreError) {
         descriptor = Self.open(path + ".lock")
         guard descriptor >= 0 else { return nil }
@@ -29,14 +29,13 @@ package final class DatabaseLock {
         }
     }
 
-    /// A file that another user made can be locked by whoever may read it.
+    /// Read access is enough to lock a file that another user created.
     private static func open(_ path: String) -> CInt {
         let descriptor = Glibc.open(path, O_RDWR | O_CLOEXEC)
         return descriptor >= 0 || errno != EACCES ? descriptor : Glibc.open(path, O_RDONLY | O_CLOEXEC)
     }
 
-    /// A process that is being started beside us has copies of our descriptors until it runs its own program, and the lock lives as long
-    /// as any copy does. So it is given back by name, not by closing alone.
+    /// Unlocks explicitly: a forked child shares the descriptor until it calls exec, and would keep the lock alive after `close`.
     deinit {
         guard descriptor >= 0 else { return }
         flock(descriptor, LOCK_UN)

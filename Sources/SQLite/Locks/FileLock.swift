@@ -1,17 +1,17 @@
 import CSQLite
 import Glibc
 
-/// Keeps a database file for one store, whatever name it was opened by: two hard links have no name in common, and SQLite would give each a
-/// log of its own.
+/// Prevents two stores from opening one database through different hard links. `DatabaseLock` goes by the path and cannot detect that, and
+/// SQLite would give each link its own WAL.
 ///
-/// The lock is on the file itself, by SQLite's own descriptor: another one could never be closed, because that drops SQLite's locks
-/// (fcntl(2)). Links that nobody opens, as tools for backups make them, are no harm.
+/// The lock is taken on SQLite's own descriptor, because closing another one would drop SQLite's locks (fcntl(2)). Links that are never
+/// opened, such as those of backup tools, are harmless.
 package struct FileLock {
     private let descriptor: CInt
 
     /// Far from the bytes that SQLite locks.
     private static let place = off_t(1) << 62
-    /// F_OFD_SETLK, which Swift does not see: such a lock belongs to the open file, not to the process.
+    /// F_OFD_SETLK, which Swift does not import. Such a lock belongs to the open file, not to the process.
     private static let setLock: CInt = 37
 
     /// Nil when the file system has no such locks. Throws `StoreError.busy` when another store has the file open.
@@ -25,7 +25,7 @@ package struct FileLock {
                 + "a copy of the database (patina backup)")
     }
 
-    /// Gives the file back while its connection is still open. The system does so when the process ends.
+    /// Releases the lock while the connection is still open. The kernel does so when the process exits.
     package func release() { _ = Self.set(F_UNLCK, descriptor) }
 
     private static func set(_ kind: CInt, _ descriptor: CInt) -> Bool {
@@ -35,17 +35,17 @@ package struct FileLock {
 }
 
 extension Connection {
-    /// The rights of the file that is open, whatever its name leads to by now; nil for what is no file of the system's.
+    /// The permissions of the open file, even if its path has changed since; nil if it is not a regular file.
     package var fileMode: mode_t? {
         var facts = stat()
         guard let descriptor = rawDescriptor, fstat(descriptor, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else { return nil }
         return facts.st_mode & 0o666
     }
 
-    /// The system's descriptor of the database's file; nil when it is not the file that the connection's name leads to.
+    /// The descriptor of the database file; nil if the connection's path no longer leads to that file.
     ///
-    /// SQLite tells it to nobody. It stands behind three pointers in `unixFile` (os_unix.c), and has since 2010; so the system is asked
-    /// whether that is so.
+    /// SQLite has no API for this. Since 2010 the descriptor has followed three pointers in `unixFile` (os_unix.c), and `fstat` verifies
+    /// that it still does.
     package var databaseDescriptor: CInt? {
         guard let descriptor = rawDescriptor else { return nil }
         var (open, named) = (stat(), stat())

@@ -1,26 +1,25 @@
 import CSQLite
 import Glibc
 
-/// Keeps everybody from changing a database's files, an agent included, by SQLite's own locks. Readers go on.
+/// Blocks all changes to a database's files, including an agent's, by holding SQLite's write and checkpoint locks. Readers continue.
 ///
-/// A writer that has waited for five seconds fails as it does behind any other writer. The system gives the locks back however the
-/// process ends.
+/// A blocked writer fails after five seconds, as it would behind any other writer. The kernel releases the locks when the process exits.
 package final class WriteLock {
     private let connection: Connection
     /// False for a database without a write-ahead log, such as a backup.
     private var holdsCheckpoints = false
 
-    /// WAL_CKPT_LOCK of SQLite's format: whoever moves pages of the log into the database holds it.
+    /// SQLite's WAL_CKPT_LOCK, which a checkpoint holds.
     private static let checkpointLock: CInt = 1
     private static let busyMilliseconds: Int32 = 30_000
     private static let pauseMilliseconds: UInt32 = 10
 
-    /// Waits up to 30 seconds for a transaction that is under way, and as long for a checkpoint. Throws when there is no such database, it
-    /// may not be written, or the time is over.
+    /// Waits up to 30 seconds for a running transaction, and as long for a checkpoint. Throws if the database is missing or read-only, or
+    /// on timeout.
     package init(path: String) throws(StoreError) {
         if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: reason, sql: nil) }
         connection = try Connection(.file(DatabaseFiles.resolved(path)), readOnly: false, userStatementLimit: 0)
-        // The files are to be the same afterwards, also where nobody else has them open.
+        // Closing must not change the files, even if this is the last connection.
         connection.leaveLog()
         guard sqlite3_db_readonly(connection.handle, "main") == 0 else {
             throw .sqlite(code: SQLITE_READONLY, message: "only who may write the file can lock it", sql: nil)

@@ -1,12 +1,12 @@
 import CSQLite
 
-/// A name in the form in which SQLite compares it: only the letters A to Z lose their case.
+/// Folds the case of a name as SQLite does for comparisons: only ASCII letters become lower case.
 package func folded(_ name: String) -> String {
     guard name.utf8.contains(where: { (65...90).contains($0) }) else { return name }
     return String(decoding: name.utf8.map { (65...90).contains($0) ? $0 | 0x20 : $0 }, as: UTF8.self)
 }
 
-/// Numbers by name, found by every spelling that SQLite takes for the same name. The spelling of our own schema costs one look.
+/// Maps names to their indexes, ignoring case as SQLite does. The declared form is found with a single lookup.
 package struct NamedNumbers {
     private var numbers: [String: Int] = [:]
 
@@ -27,13 +27,13 @@ package func quotedIfNeeded(_ name: String) -> String {
     return isWord ? name : quoted(name)
 }
 
-/// An identifier as SQL text.
+/// Quotes an identifier for SQL.
 package func quoted(_ identifier: String) -> String { enclosed(identifier, in: UInt8(ascii: "\"")) }
 
-/// A text as SQL has it, for where no parameter can stand.
+/// Quotes a string literal, for places where SQL allows no parameter.
 package func quotedText(_ text: String) -> String { enclosed(text, in: UInt8(ascii: "'")) }
 
-/// By bytes, as SQLite reads it: a quote beside a mark that is drawn with it is no `Character` of its own.
+/// Works on bytes, as SQLite does: a quote followed by a combining mark is not a `Character` of its own.
 private func enclosed(_ text: String, in quote: UInt8) -> String {
     let inner = text.utf8.contains(quote) ? text.utf8.flatMap { $0 == quote ? [quote, quote] : [$0] } : Array(text.utf8)
     return String(decoding: [quote] + inner + [quote], as: UTF8.self)

@@ -1,24 +1,26 @@
 import CSQLite
 
-/// Finds the tokens of SQL text. Each ends where it does for the SQLite that runs, be it one that SQLite refuses: statements are made of
-/// pieces of texts that were judged as a whole, so a comment or a string that only one of the two sees would run unjudged.
+/// Splits SQL text into tokens at exactly the boundaries that the installed SQLite uses, even for invalid tokens.
 ///
-/// Whether the text is correct is for SQLite to judge. A NUL, at which it stops reading, ends nothing here: callers refuse such texts.
+/// Statements are assembled from pieces of text that was checked as a whole. If the two tokenizers disagreed about a comment or string,
+/// unchecked SQL could run.
+///
+/// The scanner does not validate syntax. Unlike SQLite it does not stop at a NUL, so callers reject such text.
 package struct SQLScanner {
     package enum Kind: Hashable, Sendable {
         /// A keyword or a name without quotes.
         case word
         /// A name in double quotes, backquotes or brackets.
         case quotedName
-        /// In single quotes. Where SQLite expects a name, it is one.
+        /// Text in single quotes. SQLite also accepts it where it expects a name.
         case string
         /// `x'0102'`
         case blob
         /// Without its sign: `12`, `.5`, `1.5e+3`, `0xff`.
         case number
-        /// With its sigil: `?`, `?12`, `:name`, `@name`, `#name`, `$name`, and the forms of Tcl: `$a::b`, `$a(b)`.
+        /// A parameter with its prefix: `?`, `?12`, `:name`, `@name`, `#name`, `$name`, and the Tcl forms `$a::b` and `$a(b)`.
         case parameter
-        /// By its first byte, also an operator of several: `<=`, `==`, `||`, `->>`.
+        /// Punctuation or an operator, identified by its first byte even if it has several: `<=`, `==`, `||`, `->>`.
         case symbol(UInt8)
     }
 
@@ -47,7 +49,7 @@ package struct SQLScanner {
     private mutating func take() -> Kind {
         let byte = text[position]
         switch byte {
-        // The most frequent ones, before all comparisons.
+        // The most frequent tokens are tested first.
         case UInt8(ascii: ","), UInt8(ascii: "("), UInt8(ascii: ")"):
             position += 1
             return .symbol(byte)
@@ -62,7 +64,7 @@ package struct SQLScanner {
             return .quotedName
         case UInt8(ascii: "x"), UInt8(ascii: "X"):
             guard has(UInt8(ascii: "'"), at: position + 1) else { break }
-            // No quote is doubled in it.
+            // A blob literal has no doubled quotes.
             position += 2
             skip(past: UInt8(ascii: "'"))
             return .blob
@@ -91,10 +93,10 @@ package struct SQLScanner {
         return .word
     }
 
-    /// A word in capitals, a name without its quotes, and everything else as it is written.
+    /// The normalized text of a token: a word in upper case, a quoted name without its quotes, and anything else as written.
     package func text(of token: Token) -> String {
         switch token.kind {
-        // Of ASCII alone: for Unicode `ſelect` has the capitals of a keyword.
+        // ASCII only: Unicode case mapping would turn `ſelect` into a keyword.
         case .word:
             String(unsafeUninitializedCapacity: token.range.count) { capitals in
                 for (place, byte) in text[token.range].enumerated() { capitals[place] = byte &- 97 < 26 ? byte & ~0x20 : byte }
@@ -105,7 +107,7 @@ package struct SQLScanner {
         }
     }
 
-    /// The name that the token stands for, in the letters in which it is written.
+    /// The name that the token denotes, in its original case.
     package func name(of token: Token) -> String {
         let bytes = text[token.range]
         guard token.kind == .quotedName || token.kind == .string, let quote = bytes.first else {
@@ -124,7 +126,7 @@ package struct SQLScanner {
 
     private func has(_ byte: UInt8, at index: Int) -> Bool { index < text.count && text[index] == byte }
 
-    /// 0 behind the end.
+    /// Returns 0 past the end.
     private func byte(at index: Int) -> UInt8 { index < text.count ? text[index] : 0 }
 
     @inline(__always)
@@ -143,9 +145,9 @@ package struct SQLScanner {
         while position < text.count {
             switch text[position] {
             case 9, 10, 12, 13, 32: position += 1
-            // A vertical tab goes on with blanks, and begins none.
+            // A vertical tab can continue white space but not start it.
             case 11 where position > start && Self.isBlank(text[position - 1]): position += 1
-            // A byte order mark is a blank where a token could begin, and a letter within one.
+            // A byte order mark is white space between tokens, and a letter within one.
             case 0xEF where has(0xBB, at: position + 1) && has(0xBF, at: position + 2): position += 3
             case UInt8(ascii: "-") where has(UInt8(ascii: "-"), at: position + 1):
                 while position < text.count, text[position] != 10 { position += 1 }
@@ -161,7 +163,7 @@ package struct SQLScanner {
     }
 
     private mutating func skipQuoted(_ quote: UInt8) {
-        // A doubled quote is as an end and a beginning.
+        // A doubled quote is scanned as a closing and an opening quote.
         repeat {
             position += 1
             skip(past: quote)
@@ -186,7 +188,7 @@ package struct SQLScanner {
             position += 2
         }
         guard hasName, has(UInt8(ascii: "("), at: position) else { return }
-        // Quotes and the signs of comments mean nothing in there.
+        // Quotes and comment markers have no meaning inside the parentheses.
         position = end(from: position) { $0 != UInt8(ascii: ")") && !Self.isBlank($0) }
         if has(UInt8(ascii: ")"), at: position) { position += 1 }
     }
@@ -207,7 +209,7 @@ package struct SQLScanner {
                 if Self.isDigit(byte(at: first)) { position = endOfDigits(from: first) }
             }
         }
-        // With these it is one token, which SQLite refuses.
+        // Trailing word characters are part of the token, which SQLite then rejects.
         position = end(from: position, of: Self.isWordByte)
     }
 

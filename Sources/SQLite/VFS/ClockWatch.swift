@@ -1,9 +1,9 @@
 import CSQLite
 import Synchronization
 
-/// A VFS in front of another one that notices when SQL reads the clock: by `'now'`, `CURRENT_TIMESTAMP`, `date()`, however it is written.
+/// A VFS shim that detects when SQL reads the current time, whether through `'now'`, `CURRENT_TIMESTAMP`, `date()` or another form.
 ///
-/// Registered as long as it lives, which must be longer than the connection that uses it.
+/// It is registered while it is alive, and has to outlive the connection that uses it.
 package final class ClockWatch {
     package let name: String
     private let vfs: UnsafeMutablePointer<patina_clock_front>
@@ -14,7 +14,7 @@ package final class ClockWatch {
     package init?(below: String?) {
         SQLiteLibrary.prepare()
         guard let found = sqlite3_vfs_find(below) else { return nil }
-        // One for each connection: the answer is about the connection's own statements.
+        // Each connection has its own shim, so that only its statements are counted.
         name = "patina-clock-\(Self.count.add(1, ordering: .relaxed).newValue)"
         let text = Array(name.utf8CString)
         characters = .allocate(capacity: text.count)
@@ -45,7 +45,7 @@ package final class ClockWatch {
         characters.deallocate()
     }
 
-    /// How often the time was asked for.
+    /// How often the clock was read.
     package var readings: Int64 { vfs.pointee.readings }
 
     private var base: UnsafeMutablePointer<sqlite3_vfs> { UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: sqlite3_vfs.self) }

@@ -1,10 +1,10 @@
 import CSQLite
 import Glibc
 
-/// The files of a database, as far as their names and rights matter.
+/// Resolves the paths of a database's files and manages their ownership and permissions.
 package enum DatabaseFiles {
-    /// The name of the file itself, whatever links lead to it. Locks and reservations belong to the file: by a link's name a second agent
-    /// would open the database of the first. A file that is not there yet has the name that it will have.
+    /// Resolves symbolic links. Locks and reservation files must use the real path, or a second agent could open the same database through
+    /// a link. For a missing file, only the directory is resolved.
     package static func resolved(_ path: String) -> String {
         func real(_ path: String) -> String? {
             guard let found = realpath(path, nil) else { return nil }
@@ -19,28 +19,28 @@ package enum DatabaseFiles {
 
     // MARK: Rights
 
-    /// What a new file with data may be at most: read by the group of the agent, and by nobody else. Who may read a database may also lock
-    /// it, and so keep others from writing.
+    /// The widest permissions of a new data file: readable by the agent's group only. Any user who can read a database can also lock it and
+    /// block writers.
     static let mode: mode_t = 0o640
 
-    /// Makes an empty file where there is none, before SQLite would make one that everybody may read. SQLite gives the files of the log the
-    /// rights of their database. What exists keeps its own.
+    /// Creates a missing file before SQLite would create it world-readable. SQLite gives the WAL files the permissions of their database.
+    /// An existing file is not changed.
     ///
-    /// - Parameter original: the file that the new one gets the content of, or stands beside: nobody may do more with the new one.
+    /// - Parameter original: a file whose permissions the new one must not exceed, such as the source of its content.
     package static func make(_ path: String, like original: String? = nil) {
         make(path, mode: mode & (original.flatMap { rights(of: $0) } ?? mode))
     }
 
-    /// As above. That it cannot be made is told by whoever opens it.
+    /// Creates a missing file with this mode. A failure is reported later, when the file is opened.
     package static func make(_ path: String, mode: mode_t) {
         guard !path.isEmpty, path != ":memory:" else { return }
-        // Only a file that is new is opened here: closing another one would drop the locks that SQLite has on it (fcntl(2)).
+        // Only a new file is opened here, because closing an existing one would drop SQLite's locks on it (fcntl(2)).
         let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         if descriptor >= 0 { close(descriptor) }
     }
 
-    /// Sees to it that who may not read the database opens none of the files beside it either: a lock on one of them keeps the agent from
-    /// writing, or from starting. Others may have made them for everybody, or the database was closed to others alone.
+    /// Narrows the permissions of the auxiliary files to those of the database, because a lock on any of them can keep the agent from
+    /// writing or starting. Another program may have created them, or an operator may have restricted only the database.
     static func restrict(beside database: String) {
         let allowed = rights(of: database) ?? mode
         for suffix in ["-wal", "-shm", ".lock", ".reservation", "-subscriptions", "-subscriptions-wal"] {
@@ -49,7 +49,7 @@ package enum DatabaseFiles {
         }
     }
 
-    /// Gives a new database to the owner of its folder, where root has made it: the agent's user could not open it.
+    /// When running as root, gives a new database to the owner of its directory, so that the agent's user can open it.
     package static func giveToFolder(_ database: String) {
         var folder = stat()
         let path = database.lastIndex(of: "/").map { String(database[...$0]) } ?? "."
@@ -57,7 +57,7 @@ package enum DatabaseFiles {
         for suffix in ["", ".lock", ".reservation"] { _ = lchown(database + suffix, folder.st_uid, folder.st_gid) }
     }
 
-    /// Why a file cannot be found; nil when it can.
+    /// The reason why a file cannot be found; nil if it exists.
     package static func absence(of path: String) -> String? {
         if access(path, F_OK) == 0 { return nil }
         return errno == EACCES
@@ -72,10 +72,10 @@ package enum DatabaseFiles {
 
     // MARK: Files of others
 
-    /// Removes what another user's program left beside the database when it read it while nobody else did: SQLite makes the two files of
-    /// the log for each reader, and could not write them now.
+    /// Removes the `-wal` and `-shm` files that another user's process left behind. SQLite creates them even for a reader, and this user
+    /// could not write to them.
     ///
-    /// - Throws: when there is something in the log, or somebody has it open, and it cannot be written.
+    /// - Throws: if the files are not writable, and the WAL is not empty or is in use.
     package static func takeOverLog(of path: String) throws(StoreError) {
         let (log, index) = (path + "-wal", path + "-shm")
         for file in [log, index] {
@@ -101,18 +101,18 @@ package enum DatabaseFiles {
         }
     }
 
-    /// Whether a process holds the lock that SQLite keeps on the log's index as long as it has the database open.
+    /// Whether a process holds the lock that SQLite keeps on the WAL index while the database is open.
     private static func isInUse(_ index: String) -> Bool {
         let descriptor = open(index, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        // UNIX_SHM_DMS of SQLite's file system.
+        // UNIX_SHM_DMS in SQLite's Unix VFS.
         var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 128, l_len: 1, l_pid: 0)
         return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK)
     }
 }
 
 extension StoreLocation {
-    /// The same place, by the name of the file itself.
+    /// The same location with symbolic links resolved.
     package var resolved: StoreLocation { if case .file(let path) = self { .file(DatabaseFiles.resolved(path)) } else { self } }
 }

@@ -1,9 +1,8 @@
 import CSQLite
 
-/// Stands in front of some methods of one database file that is open, with a state of its own. The file stays what its VFS has made, and
-/// all other methods are called as before.
+/// Overrides some I/O methods of an open SQLite file and attaches state to it. The file object and its other methods are unchanged.
 @usableFromInline package struct FileFront<State> {
-    /// The file's methods from now on, then a `Rest`.
+    /// The replacement method table, followed by a `Rest`.
     @usableFromInline let memory: UnsafeMutableRawPointer
 
     @usableFromInline struct Rest {
@@ -15,7 +14,7 @@ import CSQLite
         (memory + MemoryLayout<sqlite3_io_methods>.stride).assumingMemoryBound(to: Rest.self)
     }
 
-    /// The methods that the file had.
+    /// The file's original methods.
     @inlinable package var below: UnsafePointer<sqlite3_io_methods> { rest.pointee.below }
 
     @inlinable package var state: State {
@@ -23,7 +22,8 @@ import CSQLite
         nonmutating _modify { yield &rest.pointee.state }
     }
 
-    /// - Parameter change: replaces methods. One of them must be `xClose`, by one that calls `close`, unless it is removed before.
+    /// - Parameter change: overrides methods. It has to override `xClose` to call `close`, unless the shim is removed before the file is
+    ///   closed.
     @discardableResult
     package init(before file: UnsafeMutablePointer<sqlite3_file>, _ state: State, change: (inout sqlite3_io_methods) -> Void) {
         let below: UnsafePointer<sqlite3_io_methods> = file.pointee.pMethods
@@ -35,13 +35,13 @@ import CSQLite
         file.pointee.pMethods = UnsafePointer(memory.initializeMemory(as: sqlite3_io_methods.self, to: methods))
     }
 
-    /// The one that stands before the file.
+    /// The shim that is installed on the file.
     @inlinable package init(of file: UnsafeMutablePointer<sqlite3_file>?) {
         guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite names a file that is open") }
         memory = UnsafeMutableRawPointer(mutating: methods)
     }
 
-    /// Gives the file its methods back. This front must not be used afterwards.
+    /// Restores the file's original methods. The shim must not be used afterwards.
     package func remove(from file: UnsafeMutablePointer<sqlite3_file>?) {
         file?.pointee.pMethods = below
         rest.deinitialize(count: 1)

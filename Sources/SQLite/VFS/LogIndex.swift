@@ -1,21 +1,21 @@
 import CSQLite
 
-/// The memory that a database's connections share about its log, as SQLite lays it out ("The WAL-Index File Format" of
-/// https://www.sqlite.org/walformat.html). Valid as long as its connection is open.
+/// A view of the WAL index, the shared memory of a database's connections ("The WAL-Index File Format" in
+/// https://www.sqlite.org/walformat.html). It is valid while its connection is open.
 package struct LogIndex {
     private let file: UnsafeMutablePointer<sqlite3_file>
     /// The first region.
     private let memory: UnsafeMutableRawPointer
 
     private static let regionBytes: Int32 = 32_768
-    /// Each region begins with the numbers of the pages of so many frames. In the first one the header takes the place of some.
+    /// Each region starts with the page numbers of this many frames. In the first region the header replaces some of them.
     private static let regionSlots = 4_096
     private static let headerSlots = 34
     private static let pageBytesOffset = 14
     private static let framesOffset = 16
     private static let pagesOffset = 20
     private static let saltsOffset = 32
-    /// What the checksum stands for is before it. Behind it all of this stands once more.
+    /// The checksum covers the bytes before it. A second copy of the whole header follows.
     private static let checksumOffset = 40
     private static let headerBytes = 48
     private static let movedOffset = 96
@@ -38,11 +38,11 @@ package struct LogIndex {
         return code == SQLITE_OK ? found : nil
     }
 
-    /// Those of the frames that hold one of the pages, ascending, without a system call for each. Frames count from 0. A hint: the log
-    /// itself has the last word.
+    /// The frames in a range that hold one of the pages, ascending and zero-based, found without reading the WAL file. This is a hint; the
+    /// WAL itself is authoritative.
     package func frames(in range: Range<UInt32>, holding pages: [UInt32]) -> [(frame: UInt32, page: UInt32)] {
         var found: [(frame: UInt32, page: UInt32)] = []
-        // One bit for each of them rules most other pages out.
+        // A small bit filter rules out most other pages.
         var bits = SIMD8<UInt64>.zero
         for page in pages { bits[Int(page >> 6 & 7)] |= 1 << UInt64(page & 63) }
         forEachPage(in: range) { frame, page in
@@ -51,7 +51,7 @@ package struct LogIndex {
         return found
     }
 
-    /// Calls `body` with frames and their pages, ascending. It ends early where the index cannot be read.
+    /// Calls `body` with each frame and its page, ascending. Stops early if the index cannot be read.
     @inline(__always)
     private func forEachPage(in range: Range<UInt32>, _ body: (_ frame: UInt32, _ page: UInt32) -> Void) {
         var frame = Int(range.lowerBound)
@@ -71,14 +71,14 @@ package struct LogIndex {
         return (number == 0 ? memory : Self.region(Int32(number), of: file))?.load(fromByteOffset: 4 * slot, as: UInt32.self)
     }
 
-    /// Frames of the log that are committed.
+    /// The number of committed frames.
     package var frames: UInt32 { memory.load(fromByteOffset: Self.framesOffset, as: UInt32.self) }
-    /// Pages of the database, as the newest committed frame says.
+    /// The size of the database in pages, according to the last commit frame.
     package var pages: UInt32 { memory.load(fromByteOffset: Self.pagesOffset, as: UInt32.self) }
     package var salts: UInt64 { memory.loadUnaligned(fromByteOffset: Self.saltsOffset, as: UInt64.self) }
-    /// Frames that have been moved into the database.
+    /// The number of frames that have been checkpointed (`nBackfill`).
     package var moved: UInt32 { memory.load(fromByteOffset: Self.movedOffset, as: UInt32.self) }
-    /// Frames that the last checkpoint meant to move: more than `moved` while it works, and when it has failed.
+    /// The frames that the last checkpoint attempted. Greater than `backfilled` while it runs, or if it failed.
     package var attempted: UInt32 { memory.load(fromByteOffset: Self.attemptedOffset, as: UInt32.self) }
     /// Bytes of the committed frames, with their headers.
     package var bytes: Int64 { Int64(frames) * (pageBytes + 24) }
@@ -89,7 +89,7 @@ package struct LogIndex {
         return number == 1 ? 65_536 : Int64(number)
     }
 
-    /// Salts and frames of one moment, although another connection may write.
+    /// A consistent pair of salts and frame count, even while another connection writes.
     package var position: (salts: UInt64, frames: UInt32) {
         while true {
             let (salts, frames) = (salts, frames)
@@ -97,25 +97,25 @@ package struct LogIndex {
         }
     }
 
-    /// True when this is the log with these salts, and no shorter, or the one after it.
+    /// True if the WAL has these salts and at least this many frames, or has been reset exactly once since.
     package func continues(_ salts: UInt64, _ frames: UInt32) -> Bool {
         let (present, count) = position
         if present == salts { return count >= frames }
         return count > 0 && Self.isNext(present, to: salts)
     }
 
-    /// True when the log with these salts is the one that was begun after the other.
+    /// True if the WAL with these salts directly follows the other one.
     package static func isNext(_ salts: UInt64, to former: UInt64) -> Bool {
-        // Beginning anew adds 1 to the first salt, which stands there in network order.
+        // A reset increments the first salt, which is stored big-endian.
         func number(_ salts: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: salts).byteSwapped }
         return number(salts) == number(former) &+ 1
     }
 
-    /// Tells all connections that the whole log is in the database: nobody reads from it any more, and the next commit begins it anew.
+    /// Marks the whole WAL as checkpointed, so that no connection reads from it and the next commit resets it.
     ///
-    /// - Parameter pages: of the database, where it is not as long as the log says; nil: it is.
+    /// - Parameter pages: the size of the database, if it differs from what the WAL records.
     package func setMoved(pages: UInt32? = nil) {
-        // Without frames, SQLite looks at the file.
+        // With an empty WAL, SQLite uses the size of the file.
         if let pages, frames > 0 { setPages(pages) }
         let frames = frames
         memory.storeBytes(of: frames, toByteOffset: Self.attemptedOffset, as: UInt32.self)

@@ -1,47 +1,46 @@
 import CSQLite
 
-/// The write-ahead log's file as the writing connection sees it: small writes that follow each other reach the system as one.
+/// The writer's WAL file. It coalesces the writes of a commit into one system call, and can remove a commit that failed.
 ///
-/// SQLite writes each page of a transaction in two calls, 24 bytes of frame header and the page. For a transaction of one row the
-/// system calls are more than half of the work. While it commits, they are put together until the last page of the transaction, whose frame
-/// header says that it is the last (`docs/reference/storage-format.md`, "The log is written in one piece"). So nothing of a transaction
-/// that SQLite takes for committed is ever held back, and an error shows before SQLite counts the transaction as committed.
+/// SQLite writes each frame in two calls, a 24-byte header and the page. For a one-row transaction, system calls are more than half of the
+/// work. During a commit, writes are buffered until the commit frame (see `docs/reference/storage-format.md`). So nothing that SQLite
+/// considers committed is ever buffered, and a write error surfaces before the commit succeeds.
 ///
-/// Pages for which the cache has no room come before that. They are written at once: when their transaction is taken back, nobody tells the
-/// log's file, and another program may write there next.
+/// Pages that spill from the cache before the commit are written immediately, because the file is not notified of a rollback and another
+/// process may write at that offset next.
 final class LogWriter {
     /// The file of the VFS below.
     let file: UnsafeMutablePointer<sqlite3_file>
     private let buffer: UnsafeMutablePointer<UInt8>
-    /// Where in the file the buffer's content belongs.
+    /// The file offset of the buffered bytes.
     private var start: Int64 = 0
     private var count = 0
-    /// 0: not known yet.
+    /// 0 while unknown.
     private var pageBytes: Int64 = 0
     /// The frame that is being written is the last of its transaction.
     private var isLastFrame = true
-    /// Set by `Connection.commit`: the pages that come now follow each other to the last of their transaction.
+    /// Set by `Connection.commit`: the following frames are consecutive and end with the commit frame.
     var isCommitting = false
-    /// Where the frame begins that has ended the transaction, unless it could not be written. Cleared by `Connection.commit`.
+    /// The offset of the commit frame, unless writing it failed. Cleared by `Connection.commit`.
     var commitFrame: Int64?
-    /// That frame's checksum, which stands for all frames up to it.
+    /// The commit frame's checksum, which covers all frames up to it.
     private var commitChecksum: UInt64 = 0
-    /// The log's header was written: it has begun anew.
+    /// The WAL header was written, which means that the WAL was reset.
     var hasBegun = false
-    /// Where SQLite has read last. It reads a frame to write its header anew.
+    /// The offset of the last read. SQLite reads a frame before it rewrites the frame's header.
     var lastRead: Int64 = -1
-    /// The file does not hold what was written to it. Nothing is read from it any more.
+    /// The file was damaged externally. All further reads fail.
     var isLost = false
-    /// While a checkpoint runs: where the log ended before it was synced.
+    /// During a checkpoint: the end of the WAL before it was synced.
     var durable: (index: LogIndex, end: (salts: UInt64, frames: UInt32))?
 
-    /// Bound of what is put together. SQLite's own VFS takes less than 128 KiB at once.
+    /// The buffer size. SQLite's Unix VFS accepts writes of less than 128 KiB.
     private static let bufferBytes = 124 << 10
     private static let headerBytes: Int64 = 32
     private static let frameHeaderBytes = 24
     /// Within a frame's header.
     private static let checksumOffset = 16
-    /// What is cut off the file at once. A file system that frees hundreds of megabytes keeps the transaction waiting that asked for it.
+    /// The most that one call truncates. Freeing hundreds of megabytes would stall the calling transaction.
     private static let cutBytes: Int64 = 16 << 20
 
     init(fileBytes: Int) {
@@ -73,13 +72,13 @@ final class LogWriter {
             hasBegun = true
         }
         let isFrameHeader = size == Self.frameHeaderBytes && isFrameStart(offset)
-        // A header is held back until its page comes. None comes behind one that is written anew, as SQLite does at the end of a
-        // transaction of which it had written pages before.
+        // A frame header is buffered until its page arrives. No page follows a rewritten header, which SQLite writes at the end of a
+        // transaction that spilled pages.
         let isAlone = isFrameHeader && offset == lastRead
         lastRead = -1
         if isFrameHeader {
             isLastFrame = bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self) != 0
-            // SQLite may repeat it, to fill a sector, or write it anew with its checksum.
+            // SQLite may repeat the commit frame to pad a sector, or rewrite it with its checksum.
             if isLastFrame, commitFrame == nil || commitFrame == offset {
                 commitFrame = offset
                 commitChecksum = bytes.loadUnaligned(fromByteOffset: Self.checksumOffset, as: UInt64.self)
@@ -97,13 +96,13 @@ final class LogWriter {
 
     private func isFrameStart(_ offset: Int64) -> Bool {
         if pageBytes == 0 {
-            // A log that was there before us.
+            // The WAL existed before this connection opened it.
             withUnsafeTemporaryAllocation(byteCount: Int(Self.headerBytes), alignment: 8) { header in
                 guard let base = header.baseAddress else { return }
                 if methods.xRead(file, base, Int32(Self.headerBytes), 0) == SQLITE_OK { pageBytes = Self.pageBytes(ofHeader: base) }
             }
         }
-        // Of a log that cannot be understood nothing is held back.
+        // Nothing is buffered if the WAL's layout is unknown.
         guard pageBytes >= 512, offset >= Self.headerBytes else { return false }
         return (offset - Self.headerBytes) % frameBytes == 0
     }
@@ -112,10 +111,10 @@ final class LogWriter {
         Int64(UInt32(bigEndian: header.loadUnaligned(fromByteOffset: 8, as: UInt32.self)))
     }
 
-    /// Its transaction was taken back: nothing of it may reach the file any more.
+    /// Discards the buffer after a rollback.
     func forget() { count = 0 }
 
-    /// Hands everything down. When that fails, what was put together is gone: SQLite takes the transaction back.
+    /// Writes the buffer to the file. On failure the buffer is lost, and SQLite rolls the transaction back.
     func flush() -> Int32 {
         guard count > 0 else { return SQLITE_OK }
         let size = count
@@ -132,10 +131,10 @@ final class LogWriter {
 
     private var frameBytes: Int64 { pageBytes + Int64(Self.frameHeaderBytes) }
 
-    /// Takes the last frame of a commit and all behind it out of the file, durably. False when that fails, or it is committed after all.
+    /// Durably removes a commit frame and everything after it. Returns false on failure, or if the frame is committed after all.
     func cut(at frame: Int64, committed: UInt32) -> Bool {
         if frame < Self.headerBytes + Int64(committed) * frameBytes {
-            // Another program may have committed in its place meanwhile: then it is gone already.
+            // Another process may have overwritten the frame with its own commit, in which case it is gone already.
             var checksum = commitChecksum
             let code = methods.xRead(file, &checksum, Int32(MemoryLayout<UInt64>.size), frame + Int64(Self.checksumOffset))
             guard code == SQLITE_OK, checksum != commitChecksum else { return false }
@@ -145,8 +144,8 @@ final class LogWriter {
         return methods.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK
     }
 
-    /// Shortens the file to `size`, or only by `cutBytes` where it is longer: SQLite asks again when the log begins anew, and whatever
-    /// lies behind its last frame is of no meaning. Size 0, which takes the log away, is done at once.
+    /// Truncates towards `size` by at most `cutBytes`. SQLite calls again at the next WAL reset, and ignores data after the last frame. A
+    /// truncation to 0, which discards the WAL, is done in full.
     func truncate(to size: Int64) -> Int32 {
         var present: Int64 = 0
         guard size > 0, methods.xFileSize(file, &present) == SQLITE_OK else { return methods.xTruncate(file, size) }
@@ -154,14 +153,15 @@ final class LogWriter {
     }
 }
 
-/// A VFS in front of another one, for a connection that writes: it opens write-ahead logs by way of a `LogWriter`, and leaves everything
-/// else to the one below. Registered as long as it lives, which must be longer than any connection that uses it.
+/// The VFS shim of the writing connection. It opens WAL files through a `WALWriter` and delegates everything else.
+///
+/// It is registered while it is alive, and has to outlive every connection that uses it.
 final class LogWriterVFS: @unchecked Sendable {
     let name: String
     private let vfs: UnsafeMutablePointer<patina_vfs_front>
     private let characters: UnsafeMutablePointer<CChar>
 
-    /// In front of the system's own VFS, with our temporary files; nil when there is none, which SQLite then reports itself.
+    /// The shim over `TemporaryFilesVFS`; nil if SQLite has no default VFS, which SQLite then reports itself.
     static let standard = LogWriterVFS(below: TemporaryFilesVFS.standard?.name)
 
     /// - Parameter below: the name of a VFS; nil for the default one.
@@ -226,7 +226,7 @@ private func uncountedWriter(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unm
     return .fromOpaque(data)
 }
 
-/// Hands down what was put together, then does `body` to the file below.
+/// Flushes the buffer and then calls `body` with the underlying file.
 private func flushed(
     _ file: UnsafeMutablePointer<sqlite3_file>?, _ body: (LogWriter, UnsafeMutablePointer<sqlite3_file>) -> Int32
 ) -> Int32 {
@@ -237,7 +237,7 @@ private func flushed(
 
 private func makeLogMethods() -> sqlite3_io_methods {
     var methods = sqlite3_io_methods()
-    // A log is neither mapped into memory nor has it shared memory of its own.
+    // A WAL file needs neither memory mapping nor shared memory.
     methods.iVersion = 1
     methods.xClose = { file in
         let writer = writer(file)
@@ -249,7 +249,7 @@ private func makeLogMethods() -> sqlite3_io_methods {
     }
     methods.xWrite = { file, bytes, size, offset in
         guard let bytes else { return SQLITE_IOERR | 3 << 8 }
-        // Twice for each page, so without counting references.
+        // This runs twice per page, so it avoids reference counting.
         return uncountedWriter(file)._withUnsafeGuaranteedRef { $0.write(bytes, Int(size), at: offset) }
     }
     methods.xRead = { file, bytes, size, offset in
@@ -271,7 +271,7 @@ private func makeLogMethods() -> sqlite3_io_methods {
     methods.xUnlock = { file, level in flushed(file) { $0.methods.xUnlock($1, level) } }
     methods.xCheckReservedLock = { file, result in flushed(file) { $0.methods.xCheckReservedLock($1, result) } }
     methods.xFileControl = { file, operation, argument in
-        // Asked after a failure, when SQLite may have taken the transaction back and let go of its lock: nothing may be written then.
+        // This is called after a failure, when SQLite may have rolled back and released its lock, so it must not flush.
         if operation == SQLITE_FCNTL_LAST_ERRNO {
             let log = writer(file)
             return log.methods.xFileControl(log.file, operation, argument)

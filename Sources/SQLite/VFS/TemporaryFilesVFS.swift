@@ -1,14 +1,14 @@
 import CSQLite
 import Glibc
 
-/// A temporary file that is open.
+/// An open temporary file, whose size is charged to the limit of `TemporaryFiles`.
 private final class TemporaryFile {
     private let descriptor: CInt
     private let isMemory: Bool
-    /// It belongs to a statement of a user. What the store does itself has no bound but the disk.
+    /// The file belongs to a client's statement. The store's own work is limited only by the disk.
     private let isBounded = QueryMemory.isCounting
     private var size: Int64 = 0
-    /// Room that was taken for it.
+    /// The bytes that are reserved for the file.
     private var taken: Int64 = 0
 
     init(_ opened: (descriptor: CInt, isMemory: Bool)) { (descriptor, isMemory) = opened }
@@ -41,7 +41,7 @@ private final class TemporaryFile {
         return SQLITE_OK
     }
 
-    /// What lies behind the end is zeros, as SQLite wants it.
+    /// Fills the part past the end of the file with zeros, as SQLite requires.
     func read(_ bytes: UnsafeMutableRawPointer, _ count: Int, at offset: Int64) -> Int32 {
         var filled = 0
         while filled < count {
@@ -65,7 +65,7 @@ private final class TemporaryFile {
     var length: Int64 { size }
 }
 
-/// A VFS in front of the system's: it opens files without a name itself, and leaves everything else to the one below.
+/// A shim over the default VFS that opens unnamed files through `TemporaryFiles` and delegates everything else.
 final class TemporaryFilesVFS: @unchecked Sendable {
     let name = "patina-temporary"
     /// Nil when SQLite has no VFS, which it then reports itself.

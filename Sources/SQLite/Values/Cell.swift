@@ -1,16 +1,16 @@
 import CSQLite
 import PatinaCore
 
-/// One value of the row that a cursor is on. The bytes of text and blobs belong to SQLite, until the cursor moves.
+/// A borrowed column value of a cursor's current row. Text and blob bytes belong to SQLite and are valid until the cursor moves.
 public enum Cell {
     case null
     case integer(Int64)
     case real(Double)
-    /// As SQLite has it, which need not be UTF-8.
+    /// The stored bytes, which may not be valid UTF-8.
     case text(UnsafeRawBufferPointer)
     case blob(UnsafeRawBufferPointer)
 
-    /// The value with bytes of its own.
+    /// An owned copy of the value.
     @inlinable public var value: Value {
         switch self {
         case .null: .null
@@ -23,10 +23,11 @@ public enum Cell {
 }
 
 extension Cell {
-    /// A value of the row that a statement is on, counted from 0.
+    /// Reads a zero-based column of a statement's current row.
     @inline(__always)
     @inlinable package init(column: Int32, of statement: OpaquePointer) {
-        // Each `sqlite3_column_…` looks for the value anew, and for errors. No other thread uses the connection meanwhile.
+        // Each `sqlite3_column_…` call repeats the lookup and error check. The value API is safe because no other thread uses the
+        // connection.
         let value = sqlite3_column_value(statement, column)
         switch sqlite3_value_type(value) {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(value))

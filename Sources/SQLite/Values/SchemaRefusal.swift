@@ -1,15 +1,15 @@
-/// Everything in schema files that Patina does not take, found in one go, and the statements that it takes instead.
+/// All problems found in a set of schema files, with corrected statements where they can be derived.
 public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
-    /// One thing that is wrong.
+    /// One problem.
     public struct Violation: Hashable, Sendable {
         public var file: String
         /// From 1.
         public var line: Int
-        /// The table that it is about; nil when it is about none.
+        /// The affected table, if any.
         public var table: String?
         /// What is wrong, why, and what to do.
         public var message: String
-        /// It is about a `Lookalike`.
+        /// The problem is a `Lookalike` character.
         package var isLookalike: Bool
 
         package init(file: String, line: Int, table: String? = nil, message: String, isLookalike: Bool = false) {
@@ -17,7 +17,7 @@ public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// A statement that is accepted in the place of a refused one.
+    /// A corrected version of a refused statement.
     public struct Rewrite: Hashable, Sendable {
         public var file: String
         /// Where the refused statement begins. From 1.
@@ -41,7 +41,7 @@ public struct SchemaRefusal: Hashable, Sendable, CustomStringConvertible {
     /// The tables can be replicated, although their names are probably not the intended ones.
     package var isOnlyOfLookalikes: Bool { violations.allSatisfy(\.isLookalike) }
 
-    /// What `description` shows of each kind, so that an answer or a log line stays readable. `patina schema check` shows all.
+    /// The most violations that `description` lists, to keep responses and log lines readable. `patina schema check` lists all.
     public static let shownViolations = 200
     /// Bytes of rewritten statements in `description`.
     public static let shownRewriteBytes = 64 * 1_024

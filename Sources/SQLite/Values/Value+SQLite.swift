@@ -2,7 +2,7 @@ import CSQLite
 import PatinaCore
 
 extension Value {
-    /// Equal in type and in bits; `==` takes 0.0 for -0.0.
+    /// Equal in type and bit pattern. `==` treats 0.0 and -0.0 as equal.
     @inlinable package func isIdentical(to other: Value) -> Bool {
         if case .real(let number) = self, case .real(let otherNumber) = other { return number.bitPattern == otherNumber.bitPattern }
         return self == other
@@ -17,7 +17,7 @@ extension Value {
         }
     }
 
-    /// What SQLite hands to a function. It is empty when SQLite has no memory to give its bytes, and then the statement fails.
+    /// Copies a function argument. The content is empty if SQLite ran out of memory, in which case the statement fails.
     package init(argument: OpaquePointer) {
         switch sqlite3_value_type(argument) {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(argument))
@@ -32,7 +32,7 @@ extension Value {
         }
     }
 
-    /// Gives the value as a function's result, or as that of a column.
+    /// Sets the value as the result of a function or of a virtual table column.
     package func giveResult(to call: OpaquePointer?) {
         switch self {
         case .null: sqlite3_result_null(call)

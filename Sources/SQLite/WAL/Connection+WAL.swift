@@ -1,7 +1,7 @@
 import CSQLite
 
 extension Connection {
-    /// Pages in the file of the database, whatever the log says; nil when it cannot be known.
+    /// The size of the database file in pages, ignoring the WAL; nil if it is unknown.
     package var filePages: UInt32? {
         var bytes: sqlite3_int64 = 0
         guard let index = LogIndex(self), let file = databaseFile, file.pointee.pMethods.pointee.xFileSize(file, &bytes) == SQLITE_OK,
@@ -10,16 +10,15 @@ extension Connection {
         return UInt32(clamping: bytes / index.pageBytes)
     }
 
-    /// Closing the connection does not move the log into the database.
+    /// Keeps SQLite from checkpointing when the connection closes.
     package func leaveLog() { _ = patina_sqlite3_db_config_flag(handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1) }
 
-    /// From now on nothing is read from the log's file, which does not hold what was written to it: whatever this connection still reads is
-    /// as it was written, and what it does not have fails.
+    /// Makes all further reads of the WAL file fail, after it was damaged externally. The connection then returns correct data or an error.
     package func forsakeLogFile() { logWriter?.isLost = true }
 
-    /// Commits the open transaction. Its pages reach the log in one piece, which they don't by any other way to commit.
+    /// Commits the open transaction with coalesced WAL writes. A COMMIT that is run any other way is not coalesced.
     ///
-    /// - Throws: an error that is not fatal only when no later opening can find the transaction.
+    /// - Throws: a non-fatal error only if the transaction cannot reappear when the database is next opened.
     package func commit() throws(StoreError) {
         let log = logWriter
         log?.commitFrame = nil
@@ -34,19 +33,20 @@ extension Connection {
         }
     }
 
-    /// A commit can fail when all of it is in the log: some file systems find no room only at the sync, and the log's index grows after
-    /// that. SQLite merely does not count those frames, and would find them after a crash. Without the last one they are nothing.
+    /// Removes a failed commit from the WAL. A commit can fail after all its frames are written: some file systems report ENOSPC only at
+    /// the sync, and the WAL index grows afterwards. SQLite ignores those frames, but would recover them after a crash unless the commit
+    /// frame is gone.
     private func withdraw(_ frame: Int64, from log: LogWriter) -> Bool {
-        // With the lock, because another program may write there next.
+        // The write lock is needed because another process may write at that offset next.
         guard (try? statement(.begin).run()) != nil else { return false }
         defer { rollBack() }
         return LogIndex(self).map { log.cut(at: frame, committed: $0.frames) } ?? false
     }
 
-    /// Runs a part of the open transaction whose pages outgrow the cache, and writes them in large pieces as those of a commit are: the
-    /// system takes a third of the time for those. Nothing is held back afterwards.
+    /// Runs a part of the open transaction that overflows the page cache, and coalesces the spilled pages like those of a commit. That
+    /// takes a third of the system time. Nothing stays buffered afterwards.
     ///
-    /// `body` must throw at the first error of SQLite, and the transaction must be taken back then: pages may be lost.
+    /// `body` must throw at SQLite's first error, and the caller must then roll back, because pages may have been lost.
     package func spillingTogether(_ body: () throws(StoreError) -> Void) throws(StoreError) {
         guard let log = logWriter else { return try body() }
         log.isCommitting = true
@@ -57,22 +57,22 @@ extension Connection {
         try body()
         let code = log.flush()
         guard code != SQLITE_OK else { return }
-        // The connection has no words for it: no statement has failed.
+        // No statement failed, so the connection has no error message.
         let told = error(code, sql: nil).isOutOfSpace ? SQLITE_FULL : code
         throw .sqlite(code: told, message: String(cString: sqlite3_errstr(told)), sql: nil)
     }
 
-    /// True when this connection has begun the log anew since it was asked last, be it in a transaction that was taken back.
+    /// True if this connection has reset the WAL since the last call, even in a transaction that was rolled back.
     package func takeLogBeginning() -> Bool {
         guard let log = logWriter, log.hasBegun else { return false }
         log.hasBegun = false
         return true
     }
 
-    /// For a checkpoint: the log is durable up to `end`, so that SQLite need not sync it again unless it goes on. Nil ends that.
+    /// For a checkpoint: records that the WAL is durable up to `end`, so that it is not synced again unless it has grown. Nil clears this.
     package func noteDurableLog(_ durable: (index: LogIndex, end: (salts: UInt64, frames: UInt32))?) { logWriter?.durable = durable }
 
-    /// Nil where the log is written as SQLite does it.
+    /// Nil if the connection does not use `WALWriterVFS`.
     private var logWriter: LogWriter? { logFile.flatMap { LogWriter.behind($0) } }
 }
 

@@ -1,10 +1,12 @@
 import CSQLite
 
-/// What a write-ahead log says in its headers ("The WAL File Format" of https://www.sqlite.org/fileformat2.html).
+/// Reads and verifies the header and frames of a WAL file ("The WAL File Format" in https://www.sqlite.org/fileformat2.html).
+///
+/// The store uses this to detect a WAL that was damaged or replaced, which SQLite would silently treat as shorter.
 package enum LogHeader {
     private static let headerBytes = 32
     private static let frameHeaderBytes: Int64 = 24
-    /// Its last bit tells in which byte order checksums were computed.
+    /// The lowest bit gives the byte order of the checksums.
     private static let magic: UInt32 = 0x377F_0682
 
     /// The salts in the header; nil when it is damaged.
@@ -19,7 +21,7 @@ package enum LogHeader {
         UInt32(bigEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 4 * index, as: UInt32.self) })
     }
 
-    /// Each checksum goes on from that of what stands before.
+    /// Each checksum continues from the previous one.
     private static func checksum(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool, after former: (UInt32, UInt32)) -> (UInt32, UInt32) {
         bytes.withUnsafeBytes { buffer in
             func word(_ offset: Int) -> UInt32 {
@@ -35,8 +37,8 @@ package enum LogHeader {
         }
     }
 
-    /// False when the file does not hold what SQLite has written to it and still needs: somebody has cut it short or written over it. Looks
-    /// at the header, the ends of what is needed, and one frame more.
+    /// False if the WAL file was truncated or overwritten where SQLite still needs it. Checks the header, the first and last frames that
+    /// are not checkpointed, and one more frame.
     package static func holds(_ connection: Connection, frame known: UInt32? = nil) -> Bool {
         guard let index = LogIndex(connection), let log = connection.logFile else { return true }
         let (salts, frames) = index.position
@@ -46,15 +48,15 @@ package enum LogHeader {
         let isSound =
             readSalts(log) == salts
             && [moved, frames - 1, known ?? moved].allSatisfy { isWhole(log, frame: Int64($0), of: salts, pageBytes: pageBytes) }
-        // Another program may have begun it anew meanwhile.
+        // Another process may have reset the WAL in the meantime.
         return isSound || index.position.salts != salts
     }
 
-    /// True when the frame is what its checksum says, which goes on from the frame before. Zeros would be, but for the salts.
+    /// True if the frame's checksum is valid. Zeroed frames would pass that test, so the salts are checked too.
     private static func isWhole(_ log: UnsafeMutablePointer<sqlite3_file>, frame: Int64, of salts: UInt64, pageBytes: Int64) -> Bool {
         guard hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) else { return false }
         let place = Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes)
-        // Both end with their checksum.
+        // The WAL header and a frame header both end with their checksum.
         let former = frame == 0 ? read(log, 8, at: Int64(headerBytes) - 8) : read(log, 8, at: place - pageBytes - 8)
         guard let former, let start = read(log, 4, at: 0), let bytes = read(log, Int(frameHeaderBytes + pageBytes), at: place) else {
             return false
@@ -64,7 +66,7 @@ package enum LogHeader {
         return checksum(bytes[Int(frameHeaderBytes)...], isBigEndian: isBigEndian, after: ofHeader) == (word(bytes, 4), word(bytes, 5))
     }
 
-    /// Durably.
+    /// Overwrites the WAL header with zeros and syncs it.
     package static func erase(_ connection: Connection) throws(StoreError) {
         guard let log = connection.logFile else { return }
         let zeros = [UInt8](repeating: 0, count: headerBytes)
@@ -75,17 +77,17 @@ package enum LogHeader {
         try connection.sync(log)
     }
 
-    /// Bytes of a page, as the log says, or the database if the log's header is damaged; nil when neither does.
+    /// The page size from the WAL header, or from the database header if that is damaged; nil if neither is valid.
     package static func readPageBytes(
         _ log: UnsafeMutablePointer<sqlite3_file>, _ database: UnsafeMutablePointer<sqlite3_file>?
     ) -> Int64? {
         let fromLog = readSalts(log) == nil ? nil : read(log, 4, at: 8).map { $0.reduce(Int64(0)) { $0 << 8 | Int64($1) } }
-        // There 1 stands for 65,536.
+        // In the database header, 1 means 65,536.
         let fromDatabase = database.flatMap { read($0, 2, at: 16) }.map { $0 == [0, 1] ? 65_536 : Int64($0[0]) << 8 | Int64($0[1]) }
         return [fromLog, fromDatabase].compactMap(\.self).first { (512...65_536).contains($0) }
     }
 
-    /// True when one of the frames is of the log with these salts. Usually the first that is looked at, or the second.
+    /// True if one of the frames has these salts. Usually the first or second frame matches.
     package static func hasFrame(
         _ log: UnsafeMutablePointer<sqlite3_file>, of salts: UInt64, in frames: Range<Int64>, pageBytes: Int64
     ) -> Bool {

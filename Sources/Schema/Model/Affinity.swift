@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// What SQLite does to a value that is stored in a column. Source: sqlite.org/datatype3.html, section 3.1.
+/// A column's type affinity: the conversion that SQLite applies to stored values (sqlite.org/datatype3.html, section 3.1).
 @usableFromInline package enum Affinity: Hashable, Sendable {
     case integer, text, blob, real, numeric
 
@@ -29,7 +29,7 @@ import PatinaSQLite
         }
     }
 
-    /// True when SQLite stores the value in such a column as it is. `Tests/Store/AffinityTests.swift` asks SQLite itself.
+    /// True if SQLite stores the value in such a column without conversion. `Tests/Store/AffinityTests.swift` compares this with SQLite.
     @inlinable package func keepsUnchanged(_ value: Value) -> Bool {
         switch value {
         case .null, .blob: true
@@ -41,8 +41,8 @@ import PatinaSQLite
 
     @inlinable package var keepsIntegers: Bool { self != .text && self != .real }
 
-    /// Whether a key that is stored as this REAL is the same to SQLite as an integer that could be stored as well. Without a type that is
-    /// each whole number; with a numeric one -2^63, the only one that is not converted.
+    /// Whether SQLite treats a key stored as this REAL as equal to an integer key that the column could also store. With BLOB affinity that
+    /// is any whole number. With a numeric affinity it is only -2^63, which is not converted.
     @inlinable package func confuses(key number: Double) -> Bool {
         self == .blob ? Int64(exactly: number) != nil : keepsIntegers && number == -0x1p63
     }
@@ -50,19 +50,20 @@ import PatinaSQLite
     @inlinable package func keepsUnchanged(_ number: Double) -> Bool {
         switch self {
         case .blob: true
-        // Whole numbers lie there as integers, which have no negative zero.
+        // Whole numbers are stored as integers, which have no negative zero.
         case .real: number != 0 || number.sign == .plus
         case .text: false
-        // A whole number becomes an INTEGER, if it lies between the least and the greatest of them.
+        // A whole number in the range of Int64 becomes an INTEGER.
         case .integer, .numeric:
             number != number.rounded(.towardZero) || number.magnitude >= 9_223_372_036_854_775_808
         }
     }
 
-    /// Stops at the first byte that no number has, which mostly is the first.
+    /// Stops at the first byte that cannot be part of a number, which is usually the first.
     @inlinable package func keepsUnchanged(text: UnsafeRawBufferPointer) -> Bool { self == .text || self == .blob || !Self.isNumber(text) }
 
-    /// True for text that SQLite takes for a number: blanks, a sign, digits with a point among or beside them, an exponent, blanks.
+    /// True if SQLite converts the text to a number: optional white space and sign, digits with an optional point, and an optional
+    /// exponent.
     @usableFromInline static func isNumber(_ text: UnsafeRawBufferPointer) -> Bool {
         var position = 0
         func byte() -> UInt8 { position < text.count ? text[position] : 0 }

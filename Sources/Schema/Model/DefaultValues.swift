@@ -2,19 +2,19 @@ import CSQLite
 import PatinaCore
 import PatinaSQLite
 
-/// What a column holds in rows in which it was never written: the same on every node, whenever that got the row or the column.
+/// The value of a column in rows where it was never written. It is the same on every node, whenever the node got the row or the column.
 package struct ColumnDefault: Hashable {
     /// NULL where there is no DEFAULT clause.
     package var value: Value
-    /// SQLite may find another value whenever it evaluates the clause (a time, a random number): whoever makes a row on behalf of others
-    /// has to write `value` into it.
+    /// The DEFAULT clause is not deterministic (a time, a random number). A merge that creates a row has to write `value` explicitly.
     package var varies: Bool
 
     package static let null = ColumnDefault(value: .null, varies: false)
 }
 
-/// Finds out the values of DEFAULT clauses by asking SQLite, in a scratch database whose clock stands at 1970-01-01 00:00:00. A clause
-/// that depends on chance counts as NULL, or as '', 0 or x'' in a column that is NOT NULL.
+/// Evaluates DEFAULT clauses deterministically, in a scratch database whose clock is fixed at 1970-01-01 00:00:00.
+///
+/// A random default evaluates to NULL, or to '', 0 or x'' in a NOT NULL column.
 package final class DefaultValues {
     private struct Clause: Hashable {
         let text: String
@@ -30,7 +30,7 @@ package final class DefaultValues {
 
     private var known: [Clause: ColumnDefault] = [:]
     private var knownOfShortRecords: [Clause: Value] = [:]
-    /// Made when it is first needed.
+    /// Opened on first use.
     private var scratch: Connection?
 
     package init() {}
@@ -72,7 +72,7 @@ package final class DefaultValues {
         return true
     }
 
-    /// True when the default is another value each time, also within one statement.
+    /// True if the default differs on every evaluation, even within one statement.
     package func isMadeUp(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
         guard let text = column.defaultText else { return false }
         let expression = DefaultExpression(text)
@@ -88,7 +88,7 @@ package final class DefaultValues {
         return ColumnDefault(value: try evaluate(expression.text, clause.affinity), varies: true)
     }
 
-    /// SQLite refuses generated columns that depend on anything but the row, when the table is made. Of the time it finds out later.
+    /// SQLite rejects non-deterministic generated columns when the table is created. It detects use of the time only on evaluation.
     private func isRandom(_ expression: String) throws(StoreError) -> Bool {
         let scratch = try open()
         do throws(StoreError) {
@@ -101,7 +101,7 @@ package final class DefaultValues {
         return false
     }
 
-    /// NULL for what SQLite cannot evaluate: then no row can take the default, and none has it.
+    /// Returns NULL if SQLite cannot evaluate the expression, in which case no row can have used the default.
     private func evaluate(_ expression: String, _ affinity: Affinity) throws(StoreError) -> Value {
         try probe("CREATE TABLE probe (value \(affinity.typeName) DEFAULT \(expression))", "INSERT INTO probe DEFAULT VALUES")
     }
@@ -133,12 +133,12 @@ package final class DefaultValues {
     }
 }
 
-/// The text of a DEFAULT clause as SQLite reports it: without the outer parentheses that it may need.
+/// A parsed DEFAULT clause. SQLite reports the clause without its outer parentheses, which are needed to use it in SQL again.
 struct DefaultExpression {
-    /// What to write behind DEFAULT.
+    /// The text to write after DEFAULT.
     let text: String
     let callsFunctions: Bool
-    /// A number, a text or a name, at most with a sign. Errs on the side of no.
+    /// A number, string or name, with an optional sign. False when in doubt.
     let isLiteral: Bool
 
     init(_ reported: String) {
@@ -165,11 +165,11 @@ struct DefaultExpression {
         isLiteral =
             !callsFunctions && !hasBlanks
             && tokens.dropFirst(behindSign).allSatisfy { $0.kind != .symbol($0.text.utf8.first ?? 0) || $0.text == "." }
-        // A single name stands for a text, but not within parentheses.
+        // A single name is a string literal, but not within parentheses.
         self.text = tokens.count == 1 && !callsFunctions ? reported : "(\(text)\n)"
     }
 
-    /// The time keywords as functions, which SQLite takes in a generated column. The time zone of this machine is not to matter.
+    /// Replaces the time keywords with functions, which SQLite accepts in a generated column, and removes the dependence on the time zone.
     private static func replacement(_ text: String, _ kind: SQLScanner.Kind) -> String? {
         switch (kind, kind == .string ? folded(text) : text) {
         case (.word, "CURRENT_TIMESTAMP"): "datetime('now')"
@@ -216,12 +216,12 @@ extension Affinity {
     }
 }
 
-/// The system's VFS with a clock that stands at 1970-01-01 00:00:00. Only databases in memory are opened by way of it.
+/// The default VFS with its clock fixed at 1970-01-01 00:00:00. It is used only for in-memory databases.
 private enum StoppedClock {
     static let vfs: String = {
         let name = "patina-stopped-clock"
         guard let system = sqlite3_vfs_find(nil) else { return "" }
-        // Both stay for as long as the process lives.
+        // Both allocations live until the process exits.
         let vfs = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
         let characters = UnsafeMutableBufferPointer<CChar>.allocate(capacity: name.utf8.count + 1)
         _ = characters.initialize(from: name.utf8CString)

@@ -1,8 +1,9 @@
 import PatinaCore
 import PatinaSQLite
 
-/// What SQLite knows of the tables of a database. The list of all tables and indexes is read once, because SQLite finds a name in it by
-/// looking at each entry. True until the schema changes.
+/// A snapshot of `sqlite_schema` from which `TableShape`s are built. It is valid until the schema changes.
+///
+/// The list is read once, because SQLite scans all of it for each lookup by name.
 package final class SchemaListing {
     private struct Entry {
         let name: String
@@ -19,7 +20,7 @@ package final class SchemaListing {
     private let indexesOfTable: PreparedStatement
     private let foreignKeys: PreparedStatement
 
-    /// - Parameter only: the one table that will be asked about; nil for all.
+    /// - Parameter only: the one table that will be looked up; nil for all.
     package init(_ connection: Connection, only: String? = nil) throws(StoreError) {
         columns = try connection.prepareUncached("SELECT cid, name, type, \"notnull\", dflt_value, pk, hidden FROM pragma_table_xinfo(?1)")
         indexesOfTable = try connection.prepareUncached(
@@ -54,7 +55,7 @@ package final class SchemaListing {
         }
     }
 
-    /// The shape of a table, under the name that it has there; nil when there is none of that name.
+    /// The shape of a table, with its stored name; nil if it does not exist.
     package func shape(of table: String) throws(StoreError) -> TableShape? {
         guard let entry = tables[folded(table)] else { return nil }
         try foreignKeys.bind(1, text: entry.name)
@@ -86,6 +87,6 @@ package final class SchemaListing {
 }
 
 extension Connection {
-    /// The shape of one table of the main database; nil when there is none of that name. For many, ask a `SchemaListing`.
+    /// The shape of one table of the main database; nil if it does not exist. Use a `SchemaListing` for many tables.
     package func shape(of table: String) throws(StoreError) -> TableShape? { try SchemaListing(self, only: table).shape(of: table) }
 }

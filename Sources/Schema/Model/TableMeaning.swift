@@ -1,13 +1,14 @@
 import PatinaSQLite
 
-/// What a CREATE TABLE says, in a form in which texts are equal that mean the same to SQLite: whatever their blanks, comments, quotes,
-/// letter case, the order of their clauses, and whether a constraint stands with its column or behind all of them.
+/// A CREATE TABLE in a normal form, for comparing definitions.
+///
+/// It ignores white space, comments, quoting, case, the order of clauses, and whether a constraint is written on a column or on the table.
 package struct TableMeaning {
     package struct Column {
         /// The declared type, as words.
         package var type: [String] = []
         var collation = "binary"
-        /// What NOT NULL says about conflicts; empty for what SQLite does by itself.
+        /// The conflict clause of NOT NULL; empty for the default.
         var notNullConflict: [String] = []
         var defaultExpression: [String] = []
         var generated: [String] = []
@@ -15,9 +16,9 @@ package struct TableMeaning {
 
     /// By folded name.
     package private(set) var columns: [String: Column] = [:]
-    /// Constraints of the table and of its columns, but for those in `Column`.
+    /// The constraints of the table and its columns, except those in `Column`.
     private(set) var constraints: [[String]] = []
-    /// Those of them that are neither a CHECK nor a foreign key.
+    /// The constraints other than CHECK and foreign keys.
     package private(set) var keys: [[String]] = []
 
     private let names: Set<String>
@@ -41,19 +42,19 @@ package struct TableMeaning {
     }
 
     private mutating func read(_ clause: TableSyntax.Clause, _ text: [UInt8], _ column: String?, _ result: inout Column) {
-        // The name of a constraint shows in errors where it is a CHECK, and nowhere else.
+        // Only the name of a CHECK constraint matters, because it appears in errors.
         let said = words(Array(text[(clause.kind == .check ? clause.range : clause.keyword).lowerBound..<clause.range.upperBound]))
         switch clause.kind {
         case .collation: result.collation = said.last ?? "binary"
         case .notNull: result.notNullConflict = Array(said.dropFirst(2))
         case .generated:
-            // Whether it is stored is told by the shape.
+            // The shape records whether the column is stored.
             result.generated = Array(said.drop { $0 != "(" }.dropLast(said.last == ")" ? 0 : 1))
         case .null, .defaultValue: break
         case .primaryKey, .unique:
             let keywords = clause.kind == .primaryKey ? 2 : 1
             let rest = said.dropFirst(keywords)
-            // A column's own constraint as the table's would be.
+            // Normalizes a column constraint to the equivalent table constraint.
             let isOfColumn = column != nil && rest.first != "("
             keys.append(Array(said.prefix(keywords)) + (isOfColumn ? ["(", column ?? ""] + order(rest) : Array(rest)))
         case .references: constraints.append(["foreign", "key", "(", column ?? "", ")"] + reference(said))
@@ -63,13 +64,13 @@ package struct TableMeaning {
         }
     }
 
-    /// `DESC ON CONFLICT …` of a column's key with the parenthesis that a table's has.
+    /// Inserts the closing parenthesis of a table constraint into a column's `DESC ON CONFLICT …`.
     private func order(_ words: ArraySlice<String>) -> [String] {
         let own = words.prefix { $0 == "desc" || $0 == "autoincrement" }
         return own + [")"] + words.dropFirst(own.count)
     }
 
-    /// Without what SQLite does anyhow.
+    /// Removes the clauses that restate SQLite's defaults.
     private func reference(_ words: [String]) -> [String] {
         var text = " " + words.joined(separator: " ")
         for part in [
@@ -81,8 +82,8 @@ package struct TableMeaning {
 
     private func words(_ text: [UInt8]) -> [String] { Self.words(of: text, names: names) }
 
-    /// The tokens of a text as SQLite reads them, without clauses that say what holds anyhow.
-    /// - Parameter names: folded; what else stands in double quotes is a text to SQLite.
+    /// The normalized tokens of a text, without clauses that restate defaults.
+    /// - Parameter names: the case-folded names in scope. SQLite treats any other double-quoted text as a string.
     static func words(of text: [UInt8], names: Set<String>) -> [String] {
         let scanner = SQLScanner(text)
         var words: [String] = []
@@ -103,7 +104,7 @@ package struct TableMeaning {
 }
 
 extension IndexShape {
-    /// Equal for indexes that mean the same. That depends on the table: a word in double quotes is a string unless a column has that name.
+    /// A normal form for comparing indexes. It depends on the table, because a double-quoted word is a string unless it names a column.
     package func meaning(in table: TableShape) -> [String] {
         let names = Set(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
         return TableMeaning.words(of: Array((sql ?? "").utf8), names: names)

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// A table as SQLite describes it: what schema files are compared by.
+/// A table's columns, indexes and options as SQLite's PRAGMAs report them. Declared and existing tables are compared in this form.
 package struct TableShape: Hashable {
     package var name: String
     package var sql: String
@@ -10,7 +10,7 @@ package struct TableShape: Hashable {
     package var columns: [ColumnShape]
     package var indexes: [IndexShape]
     var hasForeignKey: Bool
-    /// Of triggers on the table that are not ours.
+    /// The names of the table's triggers, except Patina's own.
     package var triggers: [String] = []
 
     /// The columns of the primary key, in its order.
@@ -77,9 +77,9 @@ package struct IndexShape: Hashable {
     package var origin: Origin
     /// Collations of the indexed columns.
     var collations: [String]
-    /// What rows are ordered by: columns with their collations and directions, as text.
+    /// The indexed columns with their collations and directions, as text.
     package var entries: String
-    /// Nil for the indexes that SQLite makes by itself.
+    /// Nil for the automatic indexes of constraints.
     package var sql: String?
 
     package init(name: String, isUnique: Bool, origin: Origin, collations: [String], entries: String = "", sql: String? = nil) {

@@ -1,21 +1,24 @@
 import PatinaCore
 import PatinaSQLite
 
-/// What has to be done to a database so that it has the declared tables. What would lose data is planned only when it is allowed.
+/// The changes that bring a database to the declared schema. The store applies the plan.
+///
+/// Changes that would lose data are planned only if they are explicitly allowed.
 package struct SchemaPlan {
     package struct TablePlan {
         package var table: SchemaScript.Declaration
         /// Nil when there is no such table yet.
         package var change: TableChange?
-        /// The table is there, without clocks: its rows become one local version.
+        /// The table exists but is not replicated yet. Its rows become local changes.
         package var isAdopted = false
         package var droppedIndexes: [IndexShape] = []
         package var createdIndexes: [IndexShape] = []
         package var allowsDestruction = false
-        /// Some rows do not fit the new definition as they are. They show defaults, and what was written is held; or they are named.
+        /// Some rows do not fit the new definition, so rows are copied one by one. A value that does not fit is either held, while the
+        /// column shows its default, or reported in an error.
         package var movesRowByRow = false
 
-        /// What to do about a row that does not fit; nil when it shows defaults.
+        /// Advice for the error about a row that does not fit; nil if such rows show defaults instead.
         package var adviceForRows: String? {
             if allowsDestruction { return nil }
             let change = "change the row first"
@@ -24,17 +27,17 @@ package struct SchemaPlan {
 
         package var isEmpty: Bool { change?.isEmpty == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty }
 
-        /// Nothing but the places of columns changes.
+        /// Only the order of columns changes.
         package var movesColumnsAlone: Bool {
             change?.changesOrderAlone == true && !isAdopted && droppedIndexes.isEmpty && createdIndexes.isEmpty
         }
     }
 
-    /// Only tables that need something.
+    /// Only the tables that need a change.
     package var tables: [TablePlan] = []
-    /// Replicated tables that go.
+    /// Replicated tables to drop.
     package private(set) var droppedTables: [String] = []
-    /// Tables that the files say are dropped and that are not here: changes of peers for them are left out from now on.
+    /// Tables that the files drop and that do not exist here. Peers' changes to them are discarded from now on.
     package private(set) var foregoneTables: [String] = []
 
     package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
@@ -69,10 +72,10 @@ package struct SchemaPlan {
         return plan
     }
 
-    /// What a table that was there may not have. Its columns have to be the declared ones; the rest of its definition is made to fit.
+    /// Checks that an existing table can be adopted. It needs the declared columns and no triggers; the rest of its definition is migrated.
     private static func checkAdoption(_ table: SchemaScript.Declaration, _ present: TableShape) throws(StoreError) {
         let name = table.shape.name
-        // Those of cr-sqlite go with the rest of it (`CorrosionTables`).
+        // cr-sqlite's triggers are removed with its other objects (`CorrosionTables`).
         if let trigger = present.triggers.first(where: { !$0.contains("__crsql_") }) {
             throw table.error(
                 """

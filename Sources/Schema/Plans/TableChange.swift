@@ -1,28 +1,29 @@
 import PatinaCore
 import PatinaSQLite
 
-/// What has to be done to a table so that it is as it is declared.
+/// The differences between an existing table and its declaration.
 package struct TableChange {
     package let present: TableShape
-    /// Columns that go, under their present names.
+    /// Dropped columns, by their existing names.
     package private(set) var dropped: [String] = []
     /// Columns that change, under their declared names.
     package private(set) var changed: [String] = []
-    /// Of the changed columns those that hold another default in rows in which they were never written.
+    /// The changed columns that get a different default in rows where they were never written.
     package private(set) var redefaulted: [String] = []
-    /// Of the changed columns those that may not store every value as it was.
+    /// The changed columns that may not be able to store every existing value unchanged.
     package private(set) var converted: [String] = []
     package private(set) var added: [ColumnShape] = []
-    /// Constraints change that belong to no single column.
+    /// Table-level constraints change.
     package private(set) var changesConstraints = false
-    /// Columns that both have stand in another order: INSERT without names and SELECT * go by it, so it has to be the same on all nodes.
+    /// The common columns are in a different order. The order has to match on all nodes, because `SELECT *` and INSERT without column names
+    /// depend on it.
     package private(set) var changesOrder = false
 
     package var isEmpty: Bool { !changesOrder && changesNothingElse }
     var changesOrderAlone: Bool { changesOrder && changesNothingElse }
     private var changesNothingElse: Bool { dropped.isEmpty && changed.isEmpty && added.isEmpty && !changesConstraints }
 
-    /// Refuses what cannot be done, and what would lose data unless that is allowed.
+    /// Throws for an impossible change, and for a destructive one unless it is allowed.
     package init(_ table: SchemaScript.Declaration, _ present: TableShape, _ defaults: DefaultValues, allowDestructive: Bool)
         throws(StoreError)
     {
@@ -90,7 +91,7 @@ package struct TableChange {
         }
     }
 
-    /// Notes how a column changes. Returns in words what would lose data.
+    /// Records how a column changes. Returns a description if the change could lose data.
     private mutating func note(
         _ old: ColumnShape, _ oldMeaning: TableMeaning.Column, _ new: ColumnShape, _ newMeaning: TableMeaning.Column,
         _ declared: TableShape,
@@ -100,7 +101,7 @@ package struct TableChange {
         var difference: String?
         if oldMeaning.type != newMeaning.type {
             isChanged = true
-            // A STRICT table takes values of exactly its types.
+            // A STRICT table accepts only values of the exact type.
             if present.affinity(of: old) != declared.affinity(of: new) || present.isStrict {
                 converted.append(new.name)
                 if old.kind == .ordinary { difference = "type from '\(old.type)' to '\(new.type)'" }

@@ -29,7 +29,7 @@ struct Lookalike {
     /// Nil for characters that an unquoted name may contain: visible letters, marks, digits, and symbols such as € and °.
     private static func advice(for scalar: Unicode.Scalar) -> String? {
         let properties = scalar.properties
-        // The blank Braille pattern is a symbol for Unicode.
+        // Unicode classifies the blank Braille pattern as a symbol.
         if properties.isWhitespace || scalar == "\u{2800}" { return "write a plain space" }
         if properties.isDefaultIgnorableCodePoint { return "remove this invisible character" }
         if properties.isQuotationMark { return "write ' for a string or \" for a name" }

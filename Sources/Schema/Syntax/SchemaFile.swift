@@ -1,4 +1,4 @@
-/// A schema file: SQL text and the path that errors name.
+/// The SQL text of a schema file, and its path for error messages.
 public struct SchemaFile: Hashable, Sendable {
     public var path: String
     public var text: String

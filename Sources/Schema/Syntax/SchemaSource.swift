@@ -1,6 +1,6 @@
 import PatinaSQLite
 
-/// A schema file cut into statements.
+/// A schema file split into statements.
 struct SchemaSource {
     let path: String
     let text: [UInt8]
@@ -18,7 +18,7 @@ struct SchemaSource {
         while let statement = SchemaStatement.next(&scanner, text) { statements.append(statement) }
     }
 
-    /// The file with other statements in the place of some, by their number; where the text is empty, the statement goes.
+    /// The text of the file with some statements replaced, by index. An empty replacement removes the statement.
     func replacing(_ replacement: (Int) -> String?) -> String {
         var result: [UInt8] = []
         var position = 0
@@ -29,14 +29,14 @@ struct SchemaSource {
             guard new.isEmpty else { continue }
             var scanner = SQLScanner(text, from: position)
             if let token = scanner.next(), token.kind == .symbol(UInt8(ascii: ";")) { position = token.range.upperBound }
-            // The line goes too if nothing else is on it.
+            // The line is removed too if nothing else is on it.
             let isAlone = result.isEmpty || result.last == 10
             if isAlone, position < text.count, text[position] == 10 { position += 1 }
         }
         return String(decoding: result + text[position...], as: UTF8.self)
     }
 
-    /// The number of the line that a byte stands on, from 1.
+    /// The one-based line number of a byte offset.
     func line(at offset: Int) -> Int {
         var (low, high) = (0, lines.count)
         while high - low > 1 {
@@ -48,42 +48,42 @@ struct SchemaSource {
 }
 
 extension SchemaFile {
-    /// The names of the tables that it creates, whether or not SQLite would take it.
+    /// The names of the tables that the file creates, even if SQLite would reject it.
     package var tableNames: [String] { SchemaSource(self).statements.filter { $0.kind == .createTable }.map(\.name) }
 }
 
-/// What a statement of a schema file is, by its first words.
+/// A statement of a schema file, classified by its first tokens.
 struct SchemaStatement {
     enum Kind: Hashable {
         case createTable
         case createIndex
         /// With IF EXISTS.
         case dropTable, dropIndex
-        /// Without it, which schema files do not have.
+        /// Without IF EXISTS, which schema files do not allow.
         case dropTableAlways
-        /// Schema files do not have it either, but what it does to a declared table can be said in the CREATE TABLE.
+        /// Not allowed either, but its effect on a declared table can be folded into the CREATE TABLE.
         case alterTable
-        /// Begins with CREATE and is nothing that SQLite knows: its error says what is wrong.
+        /// An unknown CREATE statement. SQLite's error explains the problem.
         case misspelt
-        /// What schema files do not have, by its name.
+        /// Any other statement, with the name of its command.
         case unsupported(String)
     }
 
     var kind: Kind
     /// Without the semicolon.
     var range: Range<Int>
-    /// The table or index that it is about, as SQLite reads the name; empty when there is none.
+    /// The unquoted name of the table or index; empty if there is none.
     var name: String
-    /// The name of a database before it; nil when there is none.
+    /// The database name that qualifies it, if any.
     var schema: String?
-    /// Where in the file that begins what follows the name.
+    /// The file offset of the text after the name.
     var body: Int
     /// CREATE UNIQUE INDEX
     var isUnique: Bool
     /// CREATE TABLE … AS SELECT
     var isSelect: Bool
 
-    /// What schema files do not have, by its name; nil for what they have.
+    /// The name of the command if schema files do not allow it; nil otherwise.
     var unsupportedCommand: String? {
         switch kind {
         case .unsupported(let name): name
@@ -94,7 +94,7 @@ struct SchemaStatement {
         }
     }
 
-    /// Takes the tokens up to a semicolon; of a trigger, up to the one behind its END.
+    /// Consumes the tokens up to the next semicolon or, for a trigger, up to the one after its END.
     static func next(_ scanner: inout SQLScanner, _ text: [UInt8]) -> SchemaStatement? {
         let semicolon = SQLScanner.Kind.symbol(UInt8(ascii: ";"))
         var first = scanner.next()
@@ -109,7 +109,7 @@ struct SchemaStatement {
                 let isAtEnd = last.1.kind == .word && scanner.text(of: last.1) == "END" && last.0.kind == semicolon
                 if !isTrigger || isAtEnd { break }
             }
-            // The longest head is that of CREATE UNIQUE INDEX IF NOT EXISTS schema.name, and the token behind it.
+            // The longest prefix needed is CREATE UNIQUE INDEX IF NOT EXISTS schema.name and one more token.
             if head.count < 10 {
                 head.append(token)
                 if head.count == 4 { isTrigger = head.contains { $0.kind == .word && scanner.text(of: $0) == "TRIGGER" } }

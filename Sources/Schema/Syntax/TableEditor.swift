@@ -1,11 +1,11 @@
 import PatinaSQLite
 
-/// Changes parts of a CREATE TABLE and leaves all other text as it is, comments and layout included.
+/// Edits parts of a CREATE TABLE and preserves all other text, including comments and layout.
 package struct TableEditor {
     package let syntax: TableSyntax
     private let text: [UInt8]
     private var edits: [(range: Range<Int>, text: String)] = []
-    /// Entries that go, by their place in `syntax.definitions`.
+    /// The removed entries, as indexes into `syntax.definitions`.
     private var removed: Set<Int> = []
 
     package init(_ text: [UInt8]) {
@@ -21,7 +21,7 @@ package struct TableEditor {
 
     package mutating func replace(_ range: Range<Int>, by new: String) { edits.append((range, new)) }
 
-    /// Takes a constraint away, and the whole entry if there is nothing else in it.
+    /// Removes a constraint, and its whole entry if nothing else is in it.
     package mutating func remove(clause: Int, ofDefinition index: Int) {
         let definition = syntax.definitions[index]
         if definition.column == nil, definition.clauses.count == 1 {
@@ -31,7 +31,7 @@ package struct TableEditor {
         }
     }
 
-    /// Adds a column before all others, or a constraint of the table behind them.
+    /// Adds a column before all others. `add(constraint:)` adds a table constraint after them.
     package mutating func add(column: String) {
         guard let first = syntax.definitions.first else { return }
         insert(column + "," + separator, at: first.range.lowerBound)
@@ -42,7 +42,7 @@ package struct TableEditor {
         insert("," + separator + constraint, at: last.range.upperBound)
     }
 
-    /// What stands between two entries: a new line with the indentation of the first one, where that has a line of its own.
+    /// The white space between entries: a newline with the first entry's indentation if that is on its own line, else a space.
     private var separator: String {
         guard let first = syntax.definitions.first else { return " " }
         var start = first.range.lowerBound
@@ -50,7 +50,7 @@ package struct TableEditor {
         return text[start - 1] == 10 ? "\n" + text(in: start..<first.range.lowerBound) : " "
     }
 
-    /// True when commas stand at the beginning of lines.
+    /// True if the text puts commas at the start of lines.
     private var hasLeadingCommas: Bool {
         guard let comma = syntax.definitions.first?.comma else { return false }
         let before = text[..<comma.lowerBound].last { $0 != 32 && $0 != 9 }
@@ -66,11 +66,11 @@ package struct TableEditor {
             let isRemoved = removed.contains(index)
             if isRemoved { all.append((definition.range, "")) }
             guard let comma = definition.comma else { continue }
-            // An entry takes the comma along that is on its line. The first one is a column, and stays.
+            // A removed entry takes the comma on its line with it. The first entry is a column and is never removed.
             let isGone = hasLeadingCommas ? removed.contains(index + 1) : isRemoved || index == kept
             if isGone { all.append((comma, "")) }
         }
-        // Of several changes in one place the first made comes first.
+        // Edits at the same offset apply in the order in which they were made.
         let sorted = all.enumerated().sorted {
             ($0.element.range.lowerBound, $0.element.range.upperBound, $0.offset)
                 < ($1.element.range.lowerBound, $1.element.range.upperBound, $1.offset)
@@ -89,7 +89,7 @@ package struct TableEditor {
         return result + text[position...]
     }
 
-    /// After something was taken away: its line goes too if it is blank now, otherwise the blanks that were before it.
+    /// After a removal, deletes the line if it is now blank, or else the white space before the removed text.
     private func trim(_ result: inout [UInt8], _ position: inout Int) {
         let isBlank: (UInt8) -> Bool = { $0 == 32 || $0 == 9 || $0 == 13 }
         let before = result.lastIndex { !isBlank($0) }.map { $0 + 1 } ?? 0
@@ -104,7 +104,7 @@ package struct TableEditor {
 
     // MARK: Keys
 
-    /// Puts the columns of an expression in its place where a key has one, which SQLite refuses. Nil when no key has one.
+    /// Replaces each expression in a key, which SQLite rejects, with the columns that it uses. Returns nil if there is none.
     static func withoutExpressionsInKeys(_ text: [UInt8]) -> [UInt8]? {
         var editor = TableEditor(text)
         let columns = editor.syntax.definitions.compactMap(\.column)

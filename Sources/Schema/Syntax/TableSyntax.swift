@@ -1,8 +1,9 @@
 import PatinaSQLite
 
-/// Where the parts of a CREATE TABLE stand in its text. Understands every text that SQLite accepts; of others it makes what it can.
+/// The positions of the columns and constraints in the text of a CREATE TABLE. It parses everything that SQLite accepts, and other text on
+/// a best-effort basis.
 package struct TableSyntax {
-    /// A constraint of a column or of the table, with the name that CONSTRAINT gives it and with its conflict clause.
+    /// A column or table constraint, including its CONSTRAINT name and its conflict clause.
     package struct Clause {
         package enum Kind {
             case primaryKey, unique, notNull, null, check, defaultValue, collation, references, foreignKey, generated, other
@@ -10,9 +11,9 @@ package struct TableSyntax {
 
         package var kind: Kind
         package var range: Range<Int>
-        /// The word that says what it is, such as UNIQUE.
+        /// The position of its first keyword, such as UNIQUE.
         package var keyword: Range<Int>
-        /// Of a key of the table: what stands between its parentheses.
+        /// For a table-level key: the items between its parentheses.
         package var items: [Item] = []
         /// True when it has an ON CONFLICT clause.
         var hasConflictClause = false
@@ -39,10 +40,10 @@ package struct TableSyntax {
 
     /// The table's name, as SQLite reads it.
     package private(set) var name = ""
-    /// Its place, a schema's name before it included.
+    /// The position of the name, including a schema qualifier.
     package private(set) var nameRange = 0..<0
     package private(set) var definitions: [Definition] = []
-    /// Right behind the parenthesis that opens the definitions.
+    /// The offset after the parenthesis that opens the definitions.
     package private(set) var start = 0
     /// The parenthesis that closes them.
     package private(set) var end = 0
@@ -119,7 +120,7 @@ package struct TableSyntax {
         var index = range.lowerBound
         while index < range.upperBound {
             let first = index
-            // A name may stand without a constraint; it then counts to the next one.
+            // A CONSTRAINT name without a constraint is attached to the next one.
             while word(index) == "CONSTRAINT", index + 2 < range.upperBound { index += 2 }
             let keyword = tokens[index].range
             var clause = Clause(kind: .other, range: keyword, keyword: keyword)
@@ -135,7 +136,7 @@ package struct TableSyntax {
         return clauses
     }
 
-    /// Reads what begins with a keyword. Returns the index behind it.
+    /// Parses the clause that starts with this keyword, and returns the index after it.
     private func readClause(_ clause: inout Clause, _ index: Int) -> Int {
         switch word(index) {
         case "NOT" where word(index + 1) == "NULL":
@@ -229,7 +230,7 @@ package struct TableSyntax {
         index < tokens.count && tokens[index].kind == .symbol(UInt8(ascii: symbol))
     }
 
-    /// The index behind the parenthesis that closes the one at `open`.
+    /// The index after the parenthesis that closes the one at `open`.
     private func behindGroup(_ open: Int) -> Int {
         var depth = 0
         var index = open

@@ -2,9 +2,10 @@ import CSQLite
 import PatinaCore
 import PatinaSQLite
 
-/// Finds out whether a row of defaults can exist in a table. Merging needs that: parts of a row may arrive before others.
+/// Checks whether a table accepts a row that consists of default values. Merging needs such rows, because a row's columns may arrive
+/// separately.
 ///
-/// The oracle is SQLite itself, in a scratch database that has the table with its indexes and ignores CHECK, as merging does.
+/// The check inserts the row into a scratch database that has the table and its indexes, and that ignores CHECK as merging does.
 struct DefaultRow {
     let connection: Connection
     let shape: TableShape
@@ -31,16 +32,16 @@ struct DefaultRow {
         return nil
     }
 
-    /// SQLite's reason why there cannot be such a row; nil when there can.
+    /// SQLite's error for such a row; nil if it is accepted.
     func failure() throws(StoreError) -> StoreError? { try failure(with: [:]) }
 
-    /// Other defaults, as SQL text by column, with which there can be such a row. Empty when none was found.
+    /// Replacement defaults, as SQL text by column, that make such a row valid. Empty if none were found.
     func repair() throws(StoreError) -> [(column: String, text: String)] {
         let columns = shape.replicatedColumns
         for column in columns {
             for text in candidates(column) where try failure(with: [column.name: text]) == nil { return [(column.name, text)] }
         }
-        // More than one is at fault: find a row that is possible, then go back to each default that does no harm.
+        // Several defaults are invalid. Find a valid row, then restore each original default that keeps it valid.
         for kind in 0..<Self.values.count {
             var all: [String: String] = [:]
             for column in columns { all[column.name] = column.isNotNull ? value(column, kind) : "NULL" }
@@ -56,7 +57,7 @@ struct DefaultRow {
 
     private static let values = ["''", "'{}'", "0", "x''", "1"]
 
-    /// One that the column's type takes.
+    /// A candidate value of the column's type.
     private func value(_ column: ColumnShape, _ kind: Int) -> String {
         switch shape.affinity(of: column) {
         case .integer, .real: "0"
@@ -71,12 +72,12 @@ struct DefaultRow {
         return time + [first] + Self.values.filter { $0 != first } + (column.isNotNull ? [] : ["NULL"])
     }
 
-    /// Inserts a row and takes it back. `values` stand in the place of defaults.
+    /// Inserts a row and rolls it back. `values` override the defaults.
     private func failure(with values: [String: String]) throws(StoreError) -> StoreError? {
         let columns = values.keys.sorted()
         let names = (shape.keyColumns.map(\.name) + columns).map(quoted).joined(separator: ", ")
         var reason: StoreError?
-        // A key that an index or a generated column does not take says nothing about the defaults.
+        // Several keys are tried, because an index or generated column may reject a key regardless of the defaults.
         for text in ["'k'", "'{}'", "'1'"] {
             let texts = (shape.keyColumns.map { key($0, text) } + columns.compactMap { values[$0] }).joined(separator: ", ")
             try connection.execute("BEGIN")
@@ -96,7 +97,7 @@ struct DefaultRow {
         return reason
     }
 
-    /// A value for a column of the key; `text` where it takes one.
+    /// A value for a key column; `text` if the column accepts text.
     private func key(_ column: ColumnShape, _ text: String) -> String {
         switch shape.affinity(of: column) {
         case .integer, .real: "1"

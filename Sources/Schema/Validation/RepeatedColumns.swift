@@ -2,9 +2,9 @@ import PatinaCore
 import PatinaSQLite
 
 extension TableBench {
-    /// Makes an index that names a column twice anew, without the second time, which orders nothing. SQLite (3.40.1 and others) finds no
-    /// row by `(a, b) IN (SELECT …)` where a table has such an index.
-    /// - Parameter index: one that was just made.
+    /// Recreates an index without repeated columns, which do not affect its order. With such an index, SQLite (3.40.1 and others) finds no
+    /// row for `(a, b) IN (SELECT …)`.
+    /// - Parameter index: an index that was just created in this database.
     func withoutRepetitions(_ index: TableDraft.Index) throws(StoreError) -> TableDraft.Index {
         let entries = try connection.statement("SELECT cid, coll FROM pragma_index_xinfo(?1) WHERE key = 1 ORDER BY seqno")
         try entries.bind(1, text: index.name)

@@ -1,6 +1,6 @@
 import PatinaSQLite
 
-/// What Patina makes of schema files, found out without a database and without an agent.
+/// The result of validating schema files without a database or an agent, as `patina schema check` does.
 public struct SchemaCheck: Sendable {
     /// A declared table.
     public struct Table: Hashable, Sendable {
@@ -10,22 +10,22 @@ public struct SchemaCheck: Sendable {
         public var line: Int
         /// The columns of the primary key, in its order. Empty when it has none, which is refused.
         public var key: [String]
-        /// What parts of the declaration mean when other nodes write too.
+        /// Notes on how parts of the declaration behave under replication.
         public var notes: [String]
-        /// False when a violation is about it.
+        /// False if the table has a violation.
         public var isAccepted: Bool
     }
 
-    /// In the order of declaration, without those that SQLite does not understand.
+    /// In declaration order, without tables that SQLite cannot parse.
     public let tables: [Table]
     /// Nil when everything is accepted.
     public let refusal: SchemaRefusal?
-    /// The files with every statement rewritten or removed for which that is possible.
+    /// The files with each refused statement corrected or removed, where that is possible.
     public let mended: [SchemaFile]
-    /// What is wrong with `mended`; nil when it is accepted.
+    /// The problems that remain in the corrected files; nil if there are none.
     public let remaining: SchemaRefusal?
 
-    /// Throws only when SQLite cannot work at all, for want of memory.
+    /// Throws only if SQLite runs out of memory.
     public init(_ files: [SchemaFile]) throws(StoreError) {
         let script = try SchemaScript.judge(files)
         refusal = script.refusal
@@ -40,7 +40,7 @@ public struct SchemaCheck: Sendable {
     }
 }
 
-/// What features of a table mean when several nodes write.
+/// Produces notes on table features that behave differently when several nodes write.
 enum MergeNotes {
     static func notes(on shape: TableShape) -> [String] {
         let syntax = TableSyntax(Array(shape.sql.utf8))
@@ -67,7 +67,7 @@ enum MergeNotes {
         return notes
     }
 
-    /// Defaults that are another value each time.
+    /// The kinds of non-deterministic defaults.
     private enum DefaultKind {
         case time, random
 

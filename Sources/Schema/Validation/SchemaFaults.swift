@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// Gathers what is wrong in schema files, and what has to stand there instead.
+/// Collects the violations found in schema files, and the replacement for each refused statement.
 struct SchemaFaults {
     /// A statement of a file.
     struct Place: Hashable, Comparable {
@@ -13,10 +13,10 @@ struct SchemaFaults {
 
     let sources: [SchemaSource]
     private var violations: [SchemaRefusal.Violation] = []
-    /// The files of the violations, by number.
+    /// For each violation, the index of its file.
     private var violationSources: [Int] = []
     private var rewrites: [(place: Place, rewrite: SchemaRefusal.Rewrite)] = []
-    /// What statements have to become; empty text where they go.
+    /// The replacement text of statements; empty to remove one.
     private var replacements: [Place: String] = [:]
 
     init(_ files: [SchemaFile]) { sources = files.map { SchemaSource($0) } }
@@ -26,7 +26,7 @@ struct SchemaFaults {
     func statement(_ place: Place) -> SchemaStatement { sources[place.source].statements[place.statement] }
     func text(_ place: Place) -> [UInt8] { Array(sources[place.source].text[statement(place).range]) }
     func file(of place: Place) -> String { sources[place.source].path }
-    /// - Parameter offset: of a byte in the statement.
+    /// - Parameter offset: a byte offset within the statement.
     func line(of place: Place, offset: Int = 0) -> Int { sources[place.source].line(at: statement(place).range.lowerBound + offset) }
 
     /// Runs a statement. False when SQLite refuses it, which is then a violation.
@@ -65,7 +65,7 @@ struct SchemaFaults {
 
     mutating func remove(_ place: Place) { replacements[place] = "" }
 
-    /// Puts other text in the place of a statement, unless it says the same.
+    /// Records a replacement for a statement, unless it has the same tokens.
     mutating func replace(_ place: Place, by new: String, table: String) {
         guard SQLScanner.words(of: Array(new.utf8)) != SQLScanner.words(of: text(place)) else { return }
         replacements[place] = new

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// A declared table with its indexes, before it is judged.
+/// A declared table with its indexes, before validation.
 struct TableDraft {
     struct Index {
         var name: String
@@ -14,15 +14,15 @@ struct TableDraft {
     var place: SchemaFaults.Place
     /// The CREATE TABLE.
     var text: [UInt8]
-    /// True when other statements of the files made the text what it is.
+    /// True if the text was derived from other statements, such as ALTER TABLE.
     var isRewritten = false
     var indexes: [Index] = []
 }
 
-/// Goes through the statements of schema files in their order and finds out which tables there are in the end.
+/// Reads the statements of schema files in order, and determines the resulting tables.
 ///
-/// Statements that schema files do not have are refused. Those that change tables are followed all the same, so that a folder of
-/// migrations can be rewritten as the tables that it leads to.
+/// Statements that are not allowed in schema files are refused. Those that change tables are still applied, so that a directory of
+/// migrations can be rewritten as the tables that it produces.
 struct SchemaReader {
     private typealias Place = SchemaFaults.Place
 
@@ -32,7 +32,7 @@ struct SchemaReader {
 
     private let bench: TableBench
     private var drafts: [TableDraft?] = []
-    /// Their numbers by folded name.
+    /// Indexes into `drafts`, by case-folded name.
     private var numbers: [String: Int] = [:]
     /// Indexes by folded name.
     private var indexes: [String: (place: Place, table: String)] = [:]
@@ -56,7 +56,7 @@ struct SchemaReader {
         }
         for place in places { faults.refuseLookalikes(place) }
         refuseUnsupported(places)
-        // An index may stand before its table.
+        // An index may be declared before its table.
         var early: [Place] = []
         for place in places where try !read(place) { early.append(place) }
         for place in early { createIndex(place) }
@@ -65,7 +65,7 @@ struct SchemaReader {
 
     // MARK: What is not of a schema
 
-    /// One violation for all statements of a kind in a file: a dump may have thousands.
+    /// Reports one violation for all statements of a kind in a file, because a dump may have thousands.
     private mutating func refuseUnsupported(_ places: [Place]) {
         var found: [(command: String, places: [Place])] = []
         for place in places {
@@ -97,7 +97,7 @@ struct SchemaReader {
         }
     }
 
-    /// Refuses names that only replication uses. They come along in dumps of databases that were replicated.
+    /// Refuses reserved names, which occur in dumps of replicated databases.
     private mutating func isReserved(_ place: Place) -> Bool {
         let statement = faults.statement(place)
         guard let part = ReservedNames.reservedPart(of: statement.name) else { return false }
@@ -168,7 +168,7 @@ struct SchemaReader {
             "\(what) '\(faults.statement(place).name)' is declared twice, in different forms: first at \(firstPlace); keep one of them")
     }
 
-    /// What follows the name, as words: equal for declarations that say the same.
+    /// The tokens after the name, which are equal for equivalent declarations.
     private func words(_ place: Place) -> [String] {
         let statement = faults.statement(place)
         let body = faults.sources[place.source].text[statement.body..<statement.range.upperBound]
@@ -185,7 +185,7 @@ struct SchemaReader {
 
     // MARK: What goes
 
-    /// Dumps begin with DROP … IF EXISTS for what they then create: that declares it, and drops nothing.
+    /// Dumps start with DROP … IF EXISTS for objects that they then create. Such a pair declares the object and drops nothing.
     private mutating func drop(_ place: Place) throws(StoreError) {
         guard try faults.run(faults.text(place), at: place, table: nil, bench) else { return }
         let statement = faults.statement(place)
@@ -193,7 +193,7 @@ struct SchemaReader {
         let created = isTable ? numbers[folded(statement.name)].flatMap { drafts[$0]?.place } : indexes[folded(statement.name)]?.place
         guard let created else {
             let isKnown = droppedTables.contains { folded($0.name) == folded(statement.name) }
-            // A dump of a database that has had a pause names its table, too.
+            // A dump also names the table of pauses if a table was ever paused.
             if isTable, !isKnown, folded(statement.name) != PauseSwitches.table { droppedTables.append((statement.name, place)) }
             return
         }
@@ -230,7 +230,7 @@ struct SchemaReader {
             for index in draft.indexes { try bench.run(index.text) }
         } catch {
             if error.isFatal { throw error }
-            // What is wrong with the table is said when it is judged.
+            // The table's own error is reported when it is validated.
             return try bench.clear(draft.name)
         }
         if try faults.run(faults.text(place), at: place, table: draft.name, bench), let shape = try bench.connection.shape(of: name) {
@@ -246,7 +246,7 @@ struct SchemaReader {
         try bench.clear(draft.name)
     }
 
-    /// CREATE TABLE … AS SELECT: SQLite tells which columns it makes. No row is read. Nil when it cannot tell.
+    /// Derives the columns of a CREATE TABLE … AS SELECT without reading rows. Returns nil if SQLite rejects it.
     private mutating func columns(ofSelect place: Place) throws(StoreError) -> [UInt8]? {
         let statement = faults.statement(place)
         let select = faults.sources[place.source].text[statement.body + 2..<statement.range.upperBound]

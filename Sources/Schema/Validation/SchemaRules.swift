@@ -2,17 +2,17 @@ import CSQLite
 import PatinaCore
 import PatinaSQLite
 
-/// What a table must be like to be replicated; `docs/guides/schemas.md` says why. Finds what is not so, and mends the text where that is
-/// possible.
+/// Checks a table against the requirements of replication, and corrects its CREATE TABLE where possible. `docs/guides/schemas.md` explains
+/// the rules.
 struct SchemaRules {
-    /// What is wrong, and where in the text of the CREATE TABLE.
+    /// A violation and its position in the CREATE TABLE.
     struct Finding {
         var message: String
-        /// Of the first byte of what it is about.
+        /// The byte offset of the offending text.
         var offset: Int
-        /// The column that it is about, for the time when the text has changed.
+        /// The affected column, which locates the violation after the text has been edited.
         var column: String?
-        /// The index that it is about: one that CREATE INDEX made.
+        /// The affected index, if it comes from a CREATE INDEX.
         var index: String?
     }
 
@@ -23,14 +23,14 @@ struct SchemaRules {
     private let connection: Connection
     private let name: String
     private(set) var findings: [Finding] = []
-    /// Has the text that follows the rules found so far.
+    /// Holds the corrections for the violations found so far.
     private(set) var editor: TableEditor
-    /// What CREATE INDEX says behind ON, for constraints that become indexes.
+    /// The columns and column list of each constraint that becomes an ordinary index.
     private(set) var newIndexes: [(columns: [String], text: String)] = []
-    /// Indexes that may not be unique, by name.
+    /// The names of the indexes that have to lose UNIQUE.
     private(set) var relaxedIndexes: Set<String> = []
 
-    /// - Parameter connection: of a bench that has the table with its indexes.
+    /// - Parameter connection: a scratch database that has the table and its indexes.
     init(_ shape: TableShape, text: [UInt8], _ connection: Connection) throws(StoreError) {
         self.shape = shape
         self.connection = connection
@@ -59,8 +59,7 @@ struct SchemaRules {
 
     // MARK: The key
 
-    /// Rows without a key cannot be told apart. Takes what comes nearest to one: columns that are UNIQUE and NOT NULL, a column named
-    /// id, or a new one.
+    /// Proposes a primary key: columns that are UNIQUE and NOT NULL, else a column named id, else a new column.
     private mutating func chooseKey() throws(StoreError) {
         find("table '\(name)' has no primary key: rows are told apart by it on all nodes")
         for index in shape.indexes where index.isUnique && !index.isPartial {
@@ -87,7 +86,7 @@ struct SchemaRules {
             guard let definition = editor.syntax.definition(of: column.name) else { continue }
             let key = definition.clauses.first { $0.kind == .primaryKey }
             if let key, column.type.uppercased() == "INTEGER", let descending = word("DESC", in: key.range) {
-                // Without it the key is the rowid, which is what everybody expects of an INTEGER PRIMARY KEY.
+                // Without DESC the key is the rowid, as users expect of an INTEGER PRIMARY KEY.
                 editor.replace(descending, by: "")
             } else if let null = definition.clauses.first(where: { $0.kind == .null }) {
                 editor.replace(null.keyword, by: "NOT NULL")
@@ -131,12 +130,12 @@ struct SchemaRules {
 
     // MARK: UNIQUE
 
-    /// Two nodes may write equal values at once, and neither row can be undone. Where all columns of the key take part, no two rows
-    /// can be equal anyhow.
+    /// Refuses UNIQUE, because two nodes may write equal values concurrently and neither write can be undone. A constraint that includes
+    /// the whole primary key is harmless.
     private mutating func checkUnique() throws(StoreError) {
         for index in shape.indexes where index.isUnique && index.origin != .primaryKey {
             let indexed = try indexedColumns(index)
-            // A collation of the key itself is a fault of its own.
+            // A collation of the key itself is reported separately.
             let isImplied = shape.keyColumns.allSatisfy { key in
                 let own = collation(of: key.name)
                 return indexed.contains { $0.name == key.name && ["BINARY", own].contains($0.collation) }
@@ -161,7 +160,7 @@ struct SchemaRules {
         }
     }
 
-    /// The UNIQUE constraints over these columns; SQLite makes one index for all of them.
+    /// The UNIQUE constraints on these columns, which share one index.
     private func uniqueClauses(_ columns: [String]) -> [(definition: Int, clause: Int)] {
         var result: [(definition: Int, clause: Int)] = []
         for (place, definition) in editor.syntax.definitions.enumerated() {
@@ -173,7 +172,7 @@ struct SchemaRules {
         return result
     }
 
-    /// Expressions have no name. The rowid has that of the key that stands for it.
+    /// The columns of an index. An expression has an empty name, and the rowid has the name of its alias.
     private func indexedColumns(_ index: IndexShape) throws(StoreError) -> [(name: String, collation: String)] {
         let rows = try connection.statement("SELECT cid, name, coll FROM pragma_index_xinfo(?1) WHERE key = 1 ORDER BY seqno")
         defer { rows.reset() }
@@ -188,7 +187,7 @@ struct SchemaRules {
 
     // MARK: Defaults
 
-    /// The parts of a row may arrive one after the other, and a column may be added when there are rows.
+    /// A NOT NULL column needs a default, because a row's columns may arrive separately and a column may be added to existing rows.
     private mutating func checkDefaults() {
         for column in shape.replicatedColumns where column.isNotNull && (column.defaultText?.uppercased() ?? "NULL") == "NULL" {
             find(
@@ -212,8 +211,8 @@ struct SchemaRules {
                 "a row of defaults in table '\(name)' needs more than \(limit): make its generated columns and index expressions smaller")
         }
         let repair = try row.repair()
-        // What fails with any default does not fail because of them. Constraints depend on the row, and a merged one that SQLite does
-        // not take waits by itself; an error is one for every row.
+        // If no other default helps, the defaults are not the cause. A constraint failure depends on the row, and a merged row that fails
+        // is held. Any other error affects every row.
         if repair.isEmpty, case .sqlite(SQLITE_ERROR, _, _) = reason { find("no row can be written to table '\(name)': \(reason)") }
         for (name, text) in repair {
             guard let column = shape.columns.first(where: { $0.name == name }) else { continue }
@@ -226,7 +225,7 @@ struct SchemaRules {
 
     private mutating func setDefault(_ column: ColumnShape, _ text: String) {
         guard let definition = editor.syntax.definition(of: column.name) else { return }
-        // Of several DEFAULT clauses SQLite takes the last.
+        // SQLite uses the last of several DEFAULT clauses.
         if let present = definition.clauses.last(where: { $0.kind == .defaultValue }) {
             editor.replace(present.keyword.lowerBound..<present.range.upperBound, by: "DEFAULT \(text)")
         } else {
@@ -235,7 +234,7 @@ struct SchemaRules {
         }
     }
 
-    /// A value that programs which read the column understand, as SQL text.
+    /// A default, as SQL text, that suits the column's declared type.
     static func defaultText(for column: ColumnShape, strict: Bool) -> String {
         let type = column.type.uppercased()
         switch Affinity(declaredType: column.type, strict: strict) {

@@ -2,13 +2,16 @@ import PatinaCore
 import PatinaSQLite
 import Synchronization
 
-/// What schema files declare. Nothing of them is run but CREATE TABLE and CREATE INDEX, in an empty database, one table at a time.
+/// The validated tables and indexes that a set of schema files declares.
+///
+/// The files are never run on a real database. Only their CREATE TABLE and CREATE INDEX statements are run, in a scratch database, one
+/// table at a time.
 package struct SchemaScript {
     package struct Declaration {
         package var shape: TableShape
         package var file: String
         package var line: Int
-        /// The lines of the columns, by name, where they could be told.
+        /// The line of each column, by name, where it is known.
         var columnLines: [String: Int]
         /// The text of each column's definition, by name.
         var columnTexts: [String: String]
@@ -26,10 +29,10 @@ package struct SchemaScript {
     package private(set) var indexPlaces: [String: (file: String, line: Int)] = [:]
     /// Nil when everything is accepted.
     package private(set) var refusal: SchemaRefusal?
-    /// The files with every refused statement rewritten or left out for which that is possible.
+    /// The files with each refused statement corrected or removed, where that is possible.
     private(set) var mendedFiles: [SchemaFile] = []
 
-    /// Files that were accepted last, and what they declare: most reloads and starts bring the same ones again.
+    /// A cache of the most recently accepted files, because most reloads and starts use the same ones.
     private static let accepted = Mutex<[(files: [SchemaFile], script: SchemaScript)]>([])
     private static let acceptedLimit = 4
 
@@ -45,7 +48,7 @@ package struct SchemaScript {
         self = script
     }
 
-    /// Takes files that are refused too.
+    /// Like `init`, but reports violations in `refusal` instead of throwing.
     package static func judge(_ files: [SchemaFile]) throws(StoreError) -> SchemaScript { try SchemaScript(judging: files) }
 
     private init(judging files: [SchemaFile]) throws(StoreError) {
@@ -62,7 +65,7 @@ package struct SchemaScript {
         mendedFiles = refusal == nil ? files : faults.mendedFiles
     }
 
-    /// Nil for a table that SQLite does not take.
+    /// Returns nil if SQLite rejects the table.
     private static func judge(
         _ draft: TableDraft, _ reader: SchemaReader, _ bench: TableBench, _ faults: inout SchemaFaults
     ) throws(StoreError) -> Declaration? {

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaSQLite
 
-/// An empty database to try things out in, one table at a time: what that costs does not depend on how many tables a schema has.
+/// An empty database for validating one table at a time, so that the cost per table does not grow with the size of the schema.
 struct TableBench {
     let connection: Connection
 
@@ -17,32 +17,32 @@ struct TableBench {
         try connection.prepareNext(text, from: 0).statement?.run()
     }
 
-    /// Takes the table away that was tried, if it is there.
+    /// Drops the table if it exists.
     func clear(_ table: String) throws(StoreError) { try connection.execute("DROP TABLE IF EXISTS \(quoted(table))") }
 
     func close() { connection.close() }
 }
 
-/// Everything that is wrong with a declared table, and the statements that are accepted instead.
+/// All violations of a declared table, and corrected statements for it. The rules are applied repeatedly until the text passes.
 struct TableMending {
     struct Index {
         var name: String
         var text: [UInt8]
     }
 
-    /// Of all rounds; the offsets are those of the first text.
+    /// The violations of all rounds, with offsets into the original text.
     private(set) var findings: [SchemaRules.Finding] = []
-    /// The accepted text; nil when a person has to think about it.
+    /// The corrected text; nil if it cannot be corrected automatically.
     private(set) var text: [UInt8]?
-    /// The indexes that were given, and behind them those that constraints became.
+    /// The given indexes, followed by those that replace UNIQUE constraints.
     private(set) var indexes: [Index]
 
-    /// To mend one thing may show another. Five rules depend on each other at most.
+    /// One correction may reveal another violation. At most five rules depend on each other.
     private static let rounds = 8
 
     /// - Parameters:
     ///   - text: a CREATE TABLE that SQLite accepts.
-    ///   - isTaken: tells whether there is a table or index of that name.
+    ///   - isTaken: whether a table or index with that name exists.
     init(_ text: [UInt8], name: String, indexes: [Index], _ bench: TableBench, isTaken: (String) -> Bool) throws(StoreError) {
         self.indexes = indexes
         let first = TableSyntax(text)

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A table with rows about each actor, which are found by the actor.
+/// A virtual table whose rows are computed per actor. A condition on the actor column is answered without a scan.
 final class ActorTable: ComputedTable {
     let name: String
     let columns: String
@@ -9,7 +9,7 @@ final class ActorTable: ComputedTable {
     fileprivate let clocks: ReaderClocks
     fileprivate let rows: (_ site: Int, _ actor: ActorID) throws(StoreError) -> [[Value]]
 
-    /// - Parameter actorColumn: the place of the column with the actor.
+    /// - Parameter actorColumn: the index of the column that holds the actor ID.
     init(
         _ name: String, _ columns: String, actorColumn: Int = 0, _ clocks: ReaderClocks,
         rows: @escaping (_ site: Int, _ actor: ActorID) throws(StoreError) -> [[Value]]
@@ -27,9 +27,9 @@ final class ActorTable: ComputedTable {
 
 private final class ActorRows: ComputedRows {
     private let table: ActorTable
-    /// The actors that are left, the next one last.
+    /// The remaining actors, in reverse order.
     private var sites: [(site: Int, actor: ActorID)] = []
-    /// The rows of the present one, the next one last.
+    /// The remaining rows of the current actor, in reverse order.
     private var rows: [[Value]] = []
 
     init(_ table: ActorTable) { self.table = table }
@@ -54,7 +54,7 @@ private final class ActorRows: ComputedRows {
     }
 }
 
-/// What a node knows of everybody's versions, as Corrosion's tables have it.
+/// The virtual tables that show this node's replication progress per actor, under the names that Corrosion and cr-sqlite use.
 struct ProgressTables {
     let clocks: ReaderClocks
     let notes: LedgerNotes
@@ -63,7 +63,7 @@ struct ProgressTables {
 
     var all: [any ComputedTable] { [versions, gaps, partialVersions, sites] }
 
-    /// The highest version of each actor that is here as a whole.
+    /// The highest complete version of each actor.
     private var versions: ActorTable {
         ActorTable("crsql_db_versions", "site_id BLOB NOT NULL, db_version INTEGER NOT NULL", clocks) {
             [connection, notes] (site, actor) throws(StoreError) in
@@ -72,7 +72,7 @@ struct ProgressTables {
         }
     }
 
-    /// Versions below the highest one of which nothing is here, but for numbers that were skipped.
+    /// The versions below the highest one that are entirely missing, except for numbers that their actor skipped.
     private var gaps: ActorTable {
         ActorTable("__corro_bookkeeping_gaps", "actor_id BLOB NOT NULL, start INTEGER NOT NULL, end INTEGER NOT NULL", clocks) {
             [self] (site, actor) throws(StoreError) in
@@ -84,7 +84,7 @@ struct ProgressTables {
         }
     }
 
-    /// The sequence numbers that are here of versions that are not merged yet.
+    /// The received sequence numbers of versions that are not merged yet.
     private var partialVersions: ActorTable {
         let columns = """
             site_id BLOB NOT NULL, db_version INTEGER NOT NULL, start_seq INTEGER NOT NULL, end_seq INTEGER NOT NULL,
@@ -107,7 +107,7 @@ struct ProgressTables {
         }
     }
 
-    /// The actors by the numbers that cr-sqlite gives them: 0 is this node.
+    /// The actors with cr-sqlite's ordinals, in which 0 is this node.
     private var sites: ActorTable {
         ActorTable("crsql_site_id", "site_id BLOB NOT NULL, ordinal INTEGER PRIMARY KEY", clocks) {
             [connection] (site, actor) throws(StoreError) in

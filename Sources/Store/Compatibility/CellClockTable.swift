@@ -1,7 +1,7 @@
 import PatinaCore
 
-/// `NAME__crsql_clock`: what `crsql_changes` has of one table, with keys and actors by their numbers in `NAME__crsql_pks` and
-/// `crsql_site_id`.
+/// The virtual table `NAME__crsql_clock`: the rows of `crsql_changes` for one table. Keys and actors appear as their numbers in
+/// `NAME__crsql_pks` and `crsql_site_id`.
 final class CellClockTable: ComputedTable {
     static let suffix = "__crsql_clock"
 

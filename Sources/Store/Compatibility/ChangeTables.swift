@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// `crsql_changes`: every cell and sentinel that is the last word on its row, as cr-sqlite shows them.
+/// The virtual table `crsql_changes`: the current winning cell and sentinel changes of every row, in cr-sqlite's format.
 ///
-/// Rows come by actor, then in ascending order of version and sequence number. What a look costs is about the versions that the conditions
-/// on `site_id` and `db_version` leave; a condition on `"table"` spares the rows of the others.
+/// Rows are ordered by actor, version and sequence number. The cost of a query is roughly proportional to the versions that match its
+/// conditions on `site_id` and `db_version`. A condition on `"table"` skips the rows of other tables.
 final class ChangeTable: ComputedTable {
     let name = "crsql_changes"
     let columns = """
@@ -32,18 +32,18 @@ private final class ChangeRows: ComputedRows {
     private let source: ReaderClocks
     private let limits: Limits
     private var reader: VersionReader?
-    /// The actors that are left, the next one last.
+    /// The remaining actors, in reverse order.
     private var sites: [Int] = []
     private var versions: ClosedRange<Int64> = 1...1
     private var table: [UInt8]?
-    /// The versions of the present actor.
+    /// The versions of the current actor.
     private var list: PreparedStatement?
-    /// What is left of the present version.
+    /// The unread part of the current version.
     private var wants: [ReadRequest.Want] = []
-    /// Rows that were read, the next one last.
+    /// The rows that were read but not yet returned, in reverse order.
     private var rows: [[Value]] = []
 
-    /// Bytes of changes that are read at once.
+    /// The bytes of changes that are read in one batch.
     private static let batchBytes = 256 << 10
 
     init(_ source: ReaderClocks, limits: Limits) {
@@ -89,7 +89,7 @@ private final class ChangeRows: ComputedRows {
         }
     }
 
-    /// The next version that may have something left; nil after the last.
+    /// The next version that may have matching changes; nil after the last.
     private func nextVersion(_ clocks: ClockTables) throws(StoreError) -> ReadRequest.Want? {
         while true {
             if let list {
@@ -109,7 +109,7 @@ private final class ChangeRows: ComputedRows {
         }
     }
 
-    /// False when a version has nothing of the table that is asked for.
+    /// False if a version has no rows of the requested table.
     private func mayMention(_ version: PreparedStatement, _ clocks: ClockTables) throws(StoreError) -> Bool {
         guard let table, !clocks.catalog.mayHaveHeldRows else { return true }
         guard let wanted = clocks.catalog.table(named: String(decoding: table, as: UTF8.self)) else { return false }
@@ -119,7 +119,8 @@ private final class ChangeRows: ComputedRows {
     }
 }
 
-/// `__corro_buffered_changes`: what has come of versions that are not merged yet, because parts of them or of the schema are missing.
+/// The virtual table `__corro_buffered_changes`: the received changes of versions that are not merged yet, because they are incomplete or
+/// need a newer schema.
 final class BufferedChangeTable: ComputedTable {
     let name = "__corro_buffered_changes"
     let columns = """
@@ -137,7 +138,7 @@ final class BufferedChangeTable: ComputedTable {
 private final class BufferedChangeRows: ComputedRows {
     private let connection: Connection
     private var chunks: PreparedStatement?
-    /// Rows that were read, the next one last.
+    /// The rows that were read but not yet returned, in reverse order.
     private var rows: [[Value]] = []
 
     init(_ connection: Connection) { self.connection = connection }
@@ -166,7 +167,7 @@ private final class BufferedChangeRows: ComputedRows {
     }
 }
 
-/// A cell or sentinel as a row.
+/// One cell or sentinel change, as a row of `crsql_changes` or `__corro_buffered_changes`.
 private struct ChangeRow {
     let table: String
     let key: [UInt8]
@@ -194,11 +195,11 @@ extension Chunk {
     /// The name that cr-sqlite gives to a sentinel.
     private static let sentinel = "-1"
 
-    /// What the chunk says, in the order of the sequence numbers.
+    /// The changes in the chunk, ordered by sequence number.
     ///
     /// - Parameters:
-    ///   - table: only of this one; nil: of all.
-    ///   - name: that of the database, for errors.
+    ///   - table: the table to select; nil for all.
+    ///   - name: the name of the database, for errors.
     fileprivate func changes(of table: [UInt8]?, name: String) throws(StoreError) -> [ChangeRow] {
         let changeset: Changeset
         do { changeset = try ChangesetCodec.decode(body) } catch {

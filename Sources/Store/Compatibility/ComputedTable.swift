@@ -1,30 +1,30 @@
 import PatinaCore
 
-/// A table that a connection shows and no file has: its rows are worked out when a statement asks for them.
+/// A read-only SQLite virtual table that is implemented in Swift. Its rows are computed when a statement reads them.
 protocol ComputedTable: AnyObject {
-    /// What statements call it.
+    /// The name of the table in SQL.
     var name: String { get }
     /// The columns, as in CREATE TABLE. Those that are HIDDEN are the parameters of a table-valued function, in this order.
     var columns: String { get }
-    /// The columns by which rows can be found without a look at all of them. SQLite compares them itself as well.
+    /// The columns that can narrow a search. SQLite checks the conditions again itself.
     var searchable: [SearchableColumn] { get }
 
     func makeRows() -> any ComputedRows
 }
 
 struct SearchableColumn {
-    /// Columns that can be told apart in a plan.
+    /// The number of columns that a query plan can encode.
     static let limit = 64
 
-    /// Its place in the declaration, below `limit`.
+    /// The position in the declaration, below `limit`.
     let index: Int
-    /// Also by `<`, `<=`, `>` and `>=`.
+    /// The column also supports `<`, `<=`, `>` and `>=`.
     var isOrdered = false
-    /// A parameter of a function: nobody compares it with anything.
+    /// The column is a parameter of a table-valued function, so SQLite does not check it.
     var isParameter = false
 }
 
-/// A condition on a column that has to hold for all rows that matter. Rows may come for which it does not.
+/// A condition of a query on a virtual table's column. The cursor must return every matching row, and may return others.
 struct SearchTerm {
     enum Comparison: UInt8, CaseIterable {
         case equal, less, atMost, greater, atLeast
@@ -35,9 +35,9 @@ struct SearchTerm {
     let value: Value
 }
 
-/// The rows of one look at a computed table. While it lasts, the connection sees one snapshot.
+/// A cursor over a `VirtualTable`. The connection sees one snapshot while it is open.
 protocol ComputedRows: AnyObject {
-    /// Begins, or begins anew with other terms.
+    /// Starts a scan, or restarts it with other conditions.
     func search(_ terms: [SearchTerm]) throws(StoreError)
 
     /// The next row, with a value for each visible column; nil after the last.
@@ -45,10 +45,10 @@ protocol ComputedRows: AnyObject {
 }
 
 extension [SearchTerm] {
-    /// What a column has to be equal to; nil: anything.
+    /// The value that a column has to equal; nil if there is no such condition.
     func value(of column: Int) -> Value? { first { $0.column == column && $0.comparison == .equal }?.value }
 
-    /// The whole numbers that a column may be, within bounds; nil when there are none.
+    /// The integers within `bounds` that satisfy the conditions on a column; nil if there are none.
     func range(of column: Int, within bounds: ClosedRange<Int64>) -> ClosedRange<Int64>? {
         var (low, high) = (bounds.lowerBound, bounds.upperBound)
         for term in self where term.column == column {

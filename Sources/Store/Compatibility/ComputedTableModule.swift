@@ -1,19 +1,19 @@
 import CSQLite
 import PatinaCore
 
-/// What SQLite calls for a `ComputedTable`: one module for all of them.
+/// The `sqlite3_module` that bridges SQLite's C callbacks to any `VirtualTable`.
 enum ComputedTableModule {
-    /// Shows the table on a connection, which keeps it until it closes or another table takes the name.
+    /// Registers the table with a connection, which retains it until it closes or the name is reused.
     static func add(_ table: any ComputedTable, to connection: OpaquePointer) throws(StoreError) {
         let context = Unmanaged.passRetained(TableBox(table)).toOpaque()
-        // SQLite lets go of the context, also when this fails.
+        // SQLite releases the context even if registration fails.
         let code = sqlite3_create_module_v2(connection, table.name, module, context) { context in
             if let context { Unmanaged<TableBox>.fromOpaque(context).release() }
         }
         guard code == SQLITE_OK else { throw .sqlite(code: code, message: "the table \(table.name) cannot be shown", sql: nil) }
     }
 
-    /// Takes the name back. No statement may be using the table.
+    /// Unregisters a table. No statement may be using it.
     static func remove(_ name: String, from connection: OpaquePointer) {
         sqlite3_create_module_v2(connection, name, nil, nil, nil)
     }
@@ -69,7 +69,7 @@ enum ComputedTableModule {
     nonisolated(unsafe) private static let module: UnsafeMutablePointer<sqlite3_module> = {
         let module = UnsafeMutablePointer<sqlite3_module>.allocate(capacity: 1)
         module.initialize(to: sqlite3_module())
-        // No xCreate: the table exists by itself under the module's name. No xUpdate: nobody writes it.
+        // Without xCreate the table is eponymous, and without xUpdate it is read-only.
         module.pointee.xConnect = { connection, context, _, _, table, _ in connect(connection, context, table) }
         module.pointee.xDisconnect = { table in
             sqlite3_free(table)
@@ -125,7 +125,7 @@ enum ComputedTableModule {
         return SQLITE_OK
     }
 
-    /// Runs a step of a cursor and tells SQLite how it went.
+    /// Runs a cursor operation and converts its outcome to a result code.
     private static func report(_ cursor: Cursor?, _ body: (RowsBox) throws(StoreError) -> Void) -> Int32 {
         do throws(StoreError) {
             try body(rows(cursor))
@@ -144,7 +144,7 @@ enum ComputedTableModule {
         }
     }
 
-    /// A text that SQLite frees.
+    /// Copies a string into memory that SQLite will free.
     private static func copy(_ text: String) -> UnsafeMutablePointer<CChar>? {
         let bytes = text.utf8CString
         guard let memory = sqlite3_malloc64(UInt64(bytes.count)) else { return nil }
@@ -160,8 +160,8 @@ enum ComputedTableModule {
         (SQLITE_INDEX_CONSTRAINT_GT, .greater), (SQLITE_INDEX_CONSTRAINT_GE, .atLeast),
     ]
 
-    /// Says which conditions of a statement shorten the search. The plan is a text with two characters for each: the column and the
-    /// comparison, both from `planBase` on.
+    /// `xBestIndex`: selects the conditions that narrow the search. The plan string has two characters per condition, the column and the
+    /// comparison, each offset by `planBase`.
     private static func plan(_ table: UnsafeMutablePointer<sqlite3_vtab>?, _ info: UnsafeMutablePointer<sqlite3_index_info>?) -> Int32 {
         guard let info else { return SQLITE_MISUSE }
         let searchable = self.table(table).searchable
@@ -174,7 +174,7 @@ enum ComputedTableModule {
                 comparison == .equal || column.isOrdered
             else { continue }
             guard constraint.usable != 0 else {
-                // A function cannot do without its parameters: SQLite has to look for another order of the tables.
+                // A function needs its parameters, so SQLite has to try another join order.
                 if column.isParameter { return SQLITE_CONSTRAINT }
                 continue
             }
@@ -191,7 +191,7 @@ enum ComputedTableModule {
     }
 
     private static let planBase = UInt8(ascii: "0")
-    /// What a look at all rows is taken to cost.
+    /// The assumed cost of a full scan.
     private static let fullCost = 1_000_000.0
 
     private static func terms(

@@ -7,7 +7,7 @@ final class CountedJSON {
     /// Why reading was stopped. `JSONReader` passes on only its own kind of error.
     private var stop: StoreError?
 
-    // Upper estimates of bytes. An array that grows has room for three times its elements while it is copied.
+    // Upper estimates in bytes. While a growing array is copied, it takes the memory of three times its elements.
     private static let valueBytes = 80
     private static let memberBytes = 80
     private static let elementBytes = 3 * MemoryLayout<Value>.stride
@@ -29,7 +29,7 @@ final class CountedJSON {
             var elements: [Value] = []
             try reader.readArray { (reader) throws(JSONError) in
                 try count(Self.elementBytes, reader)
-                // A number needs no memory beside its element.
+                // A number needs no memory beyond its element.
                 elements.append(Value(try reader.peek() == .number ? JSONValue(&reader) : value(&reader)))
             }
             return elements
@@ -77,7 +77,7 @@ final class CountedJSON {
 }
 
 extension Value {
-    /// As SQLite's JSON functions have it: arrays and objects are their text, truth values 1 and 0.
+    /// Converts as SQLite's JSON functions do: arrays and objects become text, and booleans 1 or 0.
     fileprivate init(_ json: JSONValue) {
         switch json {
         case .null: self = .null

@@ -11,7 +11,7 @@ extension CountedJSON {
     func contains(_ object: JSONValue, _ selector: JSONValue, exactly: Bool = false) throws(StoreError) -> Bool {
         switch (selector, object) {
         case (.object(let members), .object(let others)):
-            // Of members with one key the last one counts, and is looked at once.
+            // For a duplicate key only the last member counts.
             let (wanted, present) = (try places(of: members), try places(of: others))
             if exactly, wanted.count != present.count { return false }
             for (place, member) in members.enumerated() {

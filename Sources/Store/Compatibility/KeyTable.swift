@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// `NAME__crsql_pks`: the primary keys of all rows that a table has or had, deleted ones included.
+/// The virtual table `NAME__crsql_pks`: the primary keys of all rows of a table, including deleted ones.
 final class KeyTable: ComputedTable {
     static let suffix = "__crsql_pks"
 
@@ -15,13 +15,13 @@ final class KeyTable: ComputedTable {
         self.clocks = clocks
         name = table.name + Self.suffix
         columns = (["__crsql_key INTEGER PRIMARY KEY"] + table.keyColumns.map { quoted($0.name) }).joined(separator: ", ")
-        // More than a plan can name are compared by SQLite alone.
+        // SQLite itself checks the columns beyond what a plan can encode.
         searchable = table.keyColumns.indices.prefix(SearchableColumn.limit - 1).map { SearchableColumn(index: 1 + $0) }
     }
 
     func makeRows() -> any ComputedRows { KeyRows(clocks, table: table) }
 
-    /// The `__crsql_key` of a packed key: numbers that stay, and nearly never meet.
+    /// The `__crsql_key` of a packed key: a stable hash with a negligible chance of collision.
     static func number(of key: [UInt8]) -> Int64 { Int64(key.withUnsafeBytes { keyHash($0) } >> 1) }
 }
 
@@ -29,7 +29,7 @@ private final class KeyRows: ComputedRows {
     private let source: ReaderClocks
     private let name: String
     private var clocks: ClockTables?
-    /// The rows that there are, then those that are deleted.
+    /// Live rows are returned first, then tombstones.
     private var rows: PreparedStatement?
     private var tombstones: PreparedStatement?
     /// Packed keys that are found already.
@@ -55,7 +55,7 @@ private final class KeyRows: ComputedRows {
         tombstones = try clocks.connection.prepareUncached("SELECT key FROM \(quoted(table.tombstoneTable))")
     }
 
-    /// The key that is asked for; nil when it could be several.
+    /// The single key that the conditions select; nil if several may match.
     private static func key(_ table: Table, _ terms: [SearchTerm]) -> [Value]? {
         var key: [Value] = []
         for offset in table.keyColumns.indices {
@@ -73,7 +73,7 @@ private final class KeyRows: ComputedRows {
         let row = try table.statements(.findRow)
         for (offset, value) in key.enumerated() { try row.bind(Int32(offset + 1), value) }
         defer { row.clear() }
-        // The column may have converted the value, which is another key then.
+        // Column affinity may have converted the value, which makes it a different key.
         return try row.step() && key.indices.allSatisfy { row.value(Int32($0 + 1)) == key[$0] }
     }
 
@@ -107,7 +107,7 @@ private final class KeyRows: ComputedRows {
 }
 
 extension ClockTables {
-    /// The keys of tombstones that are not in the table's tombstones yet.
+    /// The keys of tombstones that have not been flushed to the tombstone table yet.
     fileprivate func unfoldedTombstones(of table: Table) throws(StoreError) -> [[UInt8]] {
         let statement = try table.statements(.readTombstone)
         var keys: [[UInt8]] = []

@@ -1,6 +1,7 @@
 import PatinaCore
 
-/// `generate_series(start, stop, step)`: whole numbers, `stop` included. With a negative step they go down, whichever end comes first.
+/// The table-valued function `generate_series(start, stop, step)`. It includes `stop`. With a negative step it counts down, whichever bound
+/// is given first.
 final class SeriesTable: ComputedTable {
     let name = "generate_series"
     let columns = "value, start HIDDEN, stop HIDDEN, step HIDDEN"
@@ -54,14 +55,15 @@ private final class SeriesRows: ComputedRows {
     }
 }
 
-/// `unnest(list, …)`: the elements of JSON arrays side by side, in `value0`, `value1`…; a shorter array is filled up with NULL.
+/// The table-valued function `unnest(list, …)`. It zips JSON arrays into the columns `value0`, `value1`…, and pads shorter arrays with
+/// NULL.
 final class UnnestTable: ComputedTable {
     let name: String
     let columns: String
     let searchable: [SearchableColumn]
 
     private static let limit = 32
-    // Made once: each connection has such tables.
+    // Computed once, because every connection registers these tables.
     private static let allColumns = ((0..<limit).map { "value\($0)" } + (0..<limit).map { "list\($0) HIDDEN" }).joined(separator: ", ")
     private static let parameters = (0..<limit).map { SearchableColumn(index: limit + $0, isParameter: true) }
 
@@ -77,10 +79,10 @@ final class UnnestTable: ComputedTable {
 private final class UnnestRows: ComputedRows {
     private enum List {
         case values([Value])
-        /// An array of small numbers is a BLOB where it is a parameter of the HTTP API.
+        /// The HTTP API decodes a parameter that is an array of small integers as a BLOB.
         case bytes([UInt8])
 
-        /// Nil behind the end.
+        /// Nil past the end.
         subscript(index: Int) -> Value? {
             switch self {
             case .values(let values): index < values.count ? values[index] : nil

@@ -1,13 +1,15 @@
 import PatinaCore
 import Synchronization
 
-/// What `__corro_members` shows beyond the rows of `__patina_members`. A running node knows it, and no file has it.
+/// The in-memory membership details that `__corro_members` shows in addition to the stored rows of `__patina_members`.
+///
+/// The running node updates them, and reader connections read them.
 package final class MemberNotes: Sendable {
     package struct Note: Hashable, Sendable {
-        /// Stands for the member's present generation; a later one has a greater stamp.
+        /// Identifies the member's current generation. A later generation has a greater timestamp.
         package var identity: HybridTimestamp
         package var incarnation: UInt64
-        /// The shortest of the latest round trips, in whole milliseconds.
+        /// The minimum of the recent round-trip times, in milliseconds.
         package var leastRoundTrip: Int64?
 
         package init(identity: HybridTimestamp, incarnation: UInt64, leastRoundTrip: Int64?) {
@@ -19,7 +21,7 @@ package final class MemberNotes: Sendable {
 
     private struct State {
         var cluster: UInt16
-        /// As many as the node remembers members.
+        /// One entry for each member that the node remembers.
         var notes: [ActorID: Note] = [:]
     }
 
@@ -28,31 +30,32 @@ package final class MemberNotes: Sendable {
     private let state: Mutex<State>
 
     /// - Parameters:
-    ///   - member: the `member_id` that all members have.
-    ///   - hasCorrosionForms: true: `ts` is a time, `updated_at` a text, and `rtt_min` is there. False: a generation, seconds and NULL.
+    ///   - member: the `member_id` that all members share.
+    ///   - hasCorrosionForms: if true, `ts` is a time, `updated_at` is text and `rtt_min` is set. Otherwise they are a generation, seconds
+    /// and NULL.
     package init(cluster: UInt16, member: UInt16?, hasCorrosionForms: Bool) {
         self.member = member
         self.hasCorrosionForms = hasCorrosionForms
         state = Mutex(State(cluster: cluster))
     }
 
-    /// That of all members.
+    /// The cluster ID that all members share.
     package var cluster: UInt16 {
         get { state.withLock { $0.cluster } }
         set { state.withLock { $0.cluster = newValue } }
     }
 
-    /// Nil forgets the member.
+    /// Nil removes the entry.
     package func set(_ note: Note?, of actor: ActorID) { state.withLock { $0.notes[actor] = note } }
 
-    /// What `row` takes, of the other members.
+    /// Selects the other members, as input for `row`.
     static let query = """
         SELECT actor, address, generation, CASE state WHEN 'alive' THEN 'Alive' WHEN 'suspect' THEN 'Suspect' ELSE 'Down' END, since / 1000,
             datetime(since / 1000, 'unixepoch') || printf('.%03d+00:00', since % 1000)
         FROM __patina_members WHERE actor IS NOT (\(SelectedTable.ownActor)) ORDER BY actor
         """
 
-    /// The row of `__corro_members` for one of `query`.
+    /// Converts a row of `query` to a row of `__corro_members`.
     func row(_ found: PreparedStatement) -> [Value] {
         let actor = ActorID(bytes: found.bytes(0)) ?? .unmet
         let (cluster, note) = state.withLock { ($0.cluster, $0.notes[actor]) }

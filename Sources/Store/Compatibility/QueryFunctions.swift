@@ -2,7 +2,7 @@ import CSQLite
 import PatinaCore
 import PatinaJSON
 
-/// The functions that users of Corrosion know, for the connection that writes and for those that read.
+/// Defines the SQL functions of Corrosion and cr-sqlite that applications call, on both the writer and reader connections.
 enum QueryFunctions {
     static func install(on connection: Connection) throws(StoreError) {
         let context = Unmanaged.passUnretained(connection).toOpaque()

@@ -1,12 +1,12 @@
 import PatinaCore
 
-/// The tables that programs written for Corrosion read, on a connection that reads (`docs/reference/compatibility.md`).
+/// Registers the virtual tables that Corrosion's applications read, on a reader connection (`docs/reference/compatibility.md`).
 ///
-/// They exist on that connection only: the file has none of them, and nothing is worked out before somebody asks.
+/// They are not stored in the file, and their rows are computed only when queried.
 final class QueryTables {
     private let clocks: ReaderClocks
     private let limits: Limits
-    /// Those of `KeyTable` and `CellClockTable`, which are shown from the first statement on that names them.
+    /// The names of the `KeyTable`s and `CellClockTable`s, each registered when a statement first uses it.
     private var keyTables: [String] = []
 
     init(_ clocks: ReaderClocks, limits: Limits, notes: LedgerNotes) throws(StoreError) {
@@ -20,7 +20,7 @@ final class QueryTables {
         for table in tables { try ComputedTableModule.add(table, to: connection.handle) }
     }
 
-    /// Shows the table that a statement could not be compiled without. False when nobody has it.
+    /// Registers the table whose absence made a statement fail to compile. Returns false if it is not one of these tables.
     func addMissing(_ error: StoreError) throws(StoreError) -> Bool {
         guard let name = Self.missingTable(error), !keyTables.contains(name),
             let suffix = [KeyTable.suffix, CellClockTable.suffix].first(where: name.hasSuffix),
@@ -32,19 +32,19 @@ final class QueryTables {
         return true
     }
 
-    /// The schema is another one.
+    /// Unregisters the per-table virtual tables after a schema change.
     func forgetTables() {
         for name in keyTables { ComputedTableModule.remove(name, from: clocks.connection.handle) }
         keyTables.removeAll()
     }
 
-    /// Why a transaction does not find one of these tables; nil when that was not the error.
+    /// Explains why a transaction cannot use one of these tables; nil for other errors.
     static func refusal(of error: StoreError) -> String? {
         guard let name = missingTable(error), ReservedNames.reservedPart(of: name) != nil else { return nil }
         return "table \(name) is not for transactions: it shows what this node knows, and queries can read it"
     }
 
-    /// The name behind `no such table: `, without that of the database.
+    /// The table name in SQLite's `no such table` error, without the schema prefix.
     private static func missingTable(_ error: StoreError) -> String? {
         guard case .sqlite(_, let message, _) = error, message.hasPrefix("no such table: ") else { return nil }
         let name = message.dropFirst("no such table: ".count)

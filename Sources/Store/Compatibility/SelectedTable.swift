@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A table whose rows are those of a query.
+/// A virtual table that is defined by a query, like a view. It provides Corrosion's metadata tables.
 final class SelectedTable: ComputedTable {
     let name: String
     let columns: String
@@ -9,7 +9,7 @@ final class SelectedTable: ComputedTable {
     private let connection: Connection
     private let row: (PreparedStatement) -> [Value]
 
-    /// - Parameter row: makes a row of the table of one of the query.
+    /// - Parameter row: converts a row of the query to a row of the table.
     init(
         _ name: String, _ columns: String, _ connection: Connection, query: String,
         row: @escaping (PreparedStatement) -> [Value] = { found in (0..<found.columnCount).map { found.value($0) } }
@@ -62,7 +62,7 @@ final class SelectedTable: ComputedTable {
                 """)
     }
 
-    /// This node's actor, as a query.
+    /// A query for this node's actor ID.
     static let ownActor = "SELECT actor FROM __patina_sites WHERE ordinal = (SELECT value FROM __patina_meta WHERE key = 'site')"
 }
 

@@ -1,7 +1,9 @@
 import PatinaCore
 
-/// What a database stores that was computed by SQL expressions: expression indexes, partial indexes, indexes on generated columns, and
-/// stored generated columns. Patina's own tables are left out, because they call no functions.
+/// The stored data that SQL expressions computed: expression indexes, partial indexes, indexes on generated columns, and stored generated
+/// columns. It can go stale when SQLite changes.
+///
+/// Patina's own tables are left out, because they call no functions.
 struct DerivedData {
     let indexes: [StoredIndex]
     /// The tables that have stored generated columns, in order of name.
@@ -32,7 +34,7 @@ struct DerivedData {
     }
 }
 
-/// An index of the database, whether CREATE INDEX or a constraint made it.
+/// An index of the database, created either by CREATE INDEX or by a constraint.
 struct StoredIndex {
     /// SQLite names the index of a constraint `sqlite_` followed by this prefix.
     static let constraintPrefix = "autoindex_"

@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaCore
 
-/// What the store has found out about its derived data since it was opened.
+/// The problems with derived data that the store has found since it was opened, and its repair attempts.
 struct DerivedState {
     /// Rebuilds of all indexes per `repairPeriod`. Each reads the whole database, and a rebuild that did not help will not help again.
     static let repairLimit = 3
@@ -24,7 +24,8 @@ struct DerivedState {
     }
 }
 
-/// Keeps derived data (`DerivedData`) consistent with the code that runs. `docs/internals/derived-data.md` describes the behaviour.
+/// Rebuilds `DerivedData` when the SQLite or Patina version has changed, and repairs corrupt indexes. `docs/internals/derived-data.md`
+/// describes the behaviour.
 final class DerivedDataUpdater {
     private let replica: ReplicaState
     private let generation: UInt64
@@ -38,7 +39,7 @@ final class DerivedDataUpdater {
         self.generation = generation
     }
 
-    /// What could not be rebuilt.
+    /// Descriptions of the indexes and columns that could not be rebuilt.
     var problems: [String] {
         let fix = "The agent's log names the cause: fix it, then run `patina reload`"
         return state.suspended.map {
@@ -178,7 +179,7 @@ final class DerivedDataUpdater {
         guard let shape = try connection.shape(of: table), let column = shape.replicatedColumns.first ?? shape.keyColumns.first else {
             return nil
         }
-        // Triggers of other programs must not take this for a change of the rows.
+        // Triggers of other programs must not fire, because the rows do not really change.
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         defer {
             _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
@@ -209,7 +210,7 @@ final class DerivedDataUpdater {
                     guard try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(table)) NOT INDEXED WHERE \(condition))") != 0
                     else { continue }
                 }
-                // They hold what the rows showed under an earlier definition, or with another SQLite.
+                // The indexes may hold values from an earlier definition or another SQLite version.
                 try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsWithoutRoom: false, owner)
                 guard let condition = misread.condition else { continue }
                 var count = 0
@@ -239,7 +240,7 @@ final class DerivedDataUpdater {
         }
     }
 
-    /// A transaction that makes no version, in memory that does not grow with the table.
+    /// Runs a transaction that creates no version, in bounded memory.
     private func changeDerivedData(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
         state.isRebuilding = true
         defer { state.isRebuilding = false }

@@ -1,9 +1,9 @@
 import CSQLite
 import Synchronization
 
-/// Tells an index entry without a row from damaged pages, and asks the writer to rebuild the indexes. A store shares it with its readers.
+/// Distinguishes a corrupt index from damaged pages, and signals the writer to rebuild the indexes. A store shares it with its readers.
 ///
-/// SQLite reports both as plain `SQLITE_CORRUPT`. If all pages are sound, only an index can be at fault.
+/// SQLite reports both as plain `SQLITE_CORRUPT`. If all pages are intact, only an index can be at fault.
 final class IndexAlarm: CorruptionDiagnoser, Sendable {
     /// Checks per opening of the store. Each reads the whole database; beyond the limit the error counts as damage.
     static let checkLimit = 10

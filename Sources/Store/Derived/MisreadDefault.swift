@@ -18,7 +18,7 @@ struct MisreadDefault {
             guard let shape = try listing.shape(of: names.text(0)) else { continue }
             for column in shape.replicatedColumns where try !defaults.suitsShortRecords(column, in: shape) {
                 let (name, shown) = (quoted(column.name), try defaults.shortRecordValue(of: column, in: shape))
-                // SQLite takes `IS NULL` for false in a NOT NULL column, and `=` would convert the values.
+                // SQLite evaluates `IS NULL` as false for a NOT NULL column, and `=` would convert the values.
                 let condition = "typeof(\(name)) = typeof(\(shown.literal)) AND quote(\(name)) = quote(\(shown.literal))"
                 let isMisread = try !defaults.value(of: column, in: shape).value.isIdentical(to: shown)
                 found.append(MisreadDefault(shape: shape, column: column.name, condition: isMisread ? condition : nil))

@@ -1,7 +1,9 @@
 import PatinaCore
 
-/// Hands the changes that Corrosion had buffered to a store as chunks, which merges the versions that are whole and keeps the pieces of the
-/// others. From a change on that it cannot place, a version stays missing and is asked of other nodes.
+/// Imports the changes that Corrosion had buffered, by passing them to the store as chunks.
+///
+/// The store merges complete versions and buffers the rest. If a change names an unknown table or column, the remainder of that version
+/// stays missing and is fetched from peers.
 struct BufferedImport {
     /// The tables that are read.
     static let tables = ["__corro_seq_bookkeeping", "__corro_buffered_changes"]
@@ -61,7 +63,7 @@ struct BufferedImport {
         return spans
     }
 
-    /// The chunk that begins at a sequence number; nil when it would have a change that cannot be placed.
+    /// The chunk that starts at a sequence number; nil if it would contain a change to an unknown table or column.
     private func chunk(of span: Span, from first: UInt64, _ pace: TakeOverPace) throws(StoreError) -> Chunk? {
         let changes = try replica.connection.statement(
             """
@@ -87,7 +89,7 @@ struct BufferedImport {
         return id.map { Chunk(id: $0, timestamp: span.timestamp, body: ChangesetCodec.encode(changeset)) }
     }
 
-    /// False for a table or column that is not here, as the changes of cr-sqlite's second wire format seem to have.
+    /// Returns false for an unknown table or column, which changes in cr-sqlite's second wire format appear to have.
     private func add(_ change: PreparedStatement, to changeset: inout Changeset) -> Bool {
         guard let table = replica.catalog.table(named: change.text(1)) else { return false }
         let index = changeset.tables.firstIndex { $0.name == table.name } ?? changeset.tables.count
@@ -102,7 +104,8 @@ struct BufferedImport {
             row.sentinel = RowChange.Sentinel(columnVersion: row.causalLength, sequence: change.unsigned(0))
         } else {
             guard let column = table.columnNumbers[change.text(4)] else { return false }
-            // Corrosion's buffer makes an integer of whatever looks like one; the column would have made it its own type again.
+            // Corrosion's buffer converts anything numeric to a number. This restores the column's own type, as storing the value would
+            // have.
             let value: Value =
                 switch (table.columns[column].affinity, change.value(6)) {
                 case (.text, .integer), (.text, .real): change.value(7)

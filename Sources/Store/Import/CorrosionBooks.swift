@@ -1,19 +1,19 @@
 import PatinaCore
 
-/// What Corrosion knew beside the rows: which versions of whom it had, its members, and its cluster.
+/// Corrosion's bookkeeping as read from its database: the versions that it has of each actor, its members and its cluster ID.
 struct CorrosionBooks {
-    /// Higher versions are none that anybody has counted up to, and would leave an actor no numbers to go on with.
+    /// The highest plausible version. A higher one would leave its actor too few version numbers.
     static let lastVersion = Bookkeeping.lastVersion / 4
 
     /// By site. The first is this node.
     private(set) var actors: [ActorID] = []
     /// The site for each of cr-sqlite's ordinals.
     private(set) var sites: [Int64: Int] = [:]
-    /// By site: the highest version that was seen.
+    /// The highest version seen, by site.
     private(set) var heads: [UInt64] = []
-    /// By site: the versions that are known to be merged. Those that a clock names are, too.
+    /// The versions known to be merged, by site. Any version that a clock refers to is merged too.
     private(set) var complete: [IntervalSet] = []
-    /// Versions of which pieces are buffered.
+    /// The number of versions with buffered changes.
     private(set) var partialVersions = 0
     private(set) var members: [MemberRecord] = []
     /// What `corrosion cluster set-id` has set.
@@ -22,7 +22,7 @@ struct CorrosionBooks {
     private let layout: CorrosionLayout
     private var known: [ActorID: Int] = [:]
 
-    /// - Parameter own: the layout's own actor, or a new one where it has none.
+    /// - Parameter own: the database's own actor, or a new one if it has none.
     init(_ layout: CorrosionLayout, own: ActorID) throws(StoreError) {
         self.layout = layout
         _ = site(of: own)
@@ -49,7 +49,7 @@ struct CorrosionBooks {
     }
 
     private mutating func readVersions() throws(StoreError) {
-        // cr-sqlite alone knows the highest version that it has seen of others, and not which ones it lacks below that.
+        // Without Corrosion's tables, cr-sqlite records only the highest version of other actors, and not the gaps below it.
         let knowsGaps = try layout.has("__corro_bookkeeping_gaps")
         for (site, versions) in try ranges("site_id, 1, db_version", from: "crsql_db_versions") where knowsGaps || site == 0 {
             complete[site].insert(versions)
@@ -60,7 +60,7 @@ struct CorrosionBooks {
         partialVersions = partials.count
     }
 
-    /// - Parameter columns: an actor, and the first and the last of some of its versions.
+    /// - Parameter columns: an actor, and the first and last version of a range.
     private mutating func ranges(_ columns: String, from table: String) throws(StoreError) -> [(Int, ClosedRange<UInt64>)] {
         guard let rows = try select(columns, from: table, "ORDER BY 1, 2") else { return [] }
         var ranges: [(Int, ClosedRange<UInt64>)] = []
@@ -75,7 +75,7 @@ struct CorrosionBooks {
         return ranges
     }
 
-    /// Generation 0 is below that of every process of Patina, so that a member's own word goes before what is remembered of it.
+    /// Generation 0 is below that of every Patina process, so a member's own announcement overrides the imported record.
     private mutating func readMembers() throws(StoreError) {
         guard let rows = try select("actor_id, address", from: "__corro_members", "ORDER BY actor_id") else { return }
         while members.count < Limits().savedMembers, try rows.step() {

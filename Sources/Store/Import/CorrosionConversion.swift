@@ -1,16 +1,16 @@
 import PatinaCore
 
-/// Turns a copy of a database of Corrosion, which nobody else knows of, into one of ours. The rows stay where they are.
+/// Converts a private working copy of a Corrosion database to Patina's format. The rows are not moved; only the metadata is replaced.
 struct CorrosionConversion {
-    /// The copy.
+    /// The path of the working copy.
     let path: String
     let survey: CorrosionSurvey
     let pace: TakeOverPace
 
-    /// What the copy keeps of pages.
+    /// The page cache size for the working copy.
     private static let cacheKiB = 32 << 10
 
-    /// Leaves one file without a log, which has never been opened as far as it knows.
+    /// Leaves a single file without a WAL, whose metadata says that it has never been opened.
     func run() throws(StoreError) {
         var options = StoreOptions()
         (options.identity, options.cacheKiB) = (survey.actor, Self.cacheKiB)
@@ -28,7 +28,7 @@ struct CorrosionConversion {
         }
         try change(store) { () throws(StoreError) in
             try store.connection.dropAll(where: CorrosionTables.condition)
-            // The file that it ends up in is its first place: nobody is to take this one for that of a twin.
+            // Forgets the working copy's location, so that the database is not mistaken for a clone at its final path.
             try store.connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(Twin.homeKey)', '\(Twin.homeFloorKey)')")
             try Bookkeeping.writeMeta(store.connection, "generation", 0)
             if survey.isUnclean, survey.actor != nil { try Bookkeeping.writeMeta(store.connection, Bookkeeping.restoredKey, 1) }
@@ -41,7 +41,7 @@ struct CorrosionConversion {
         try file.execute("PRAGMA journal_mode = DELETE")
     }
 
-    /// A transaction that changes the schema, and makes no version.
+    /// Runs a transaction that changes the schema without creating a version.
     private func change<Result>(_ store: Store, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
         try store.write(changesMemory: true) { () throws(StoreError) in
             store.context.setCapturing(false)
@@ -53,10 +53,10 @@ struct CorrosionConversion {
         }
     }
 
-    /// Returns whether changes are buffered; their tables alone are left of Corrosion then.
+    /// Converts the clocks and drops Corrosion's tables, except those of buffered changes. Returns whether there are such changes.
     private func convertClocks(_ store: Store) throws(StoreError) -> Bool {
         let connection = store.connection
-        // Not the survey's: Corrosion may have written since.
+        // The layout is read again, because Corrosion may have written since the survey.
         let layout = try CorrosionLayout(connection, name: survey.path)
         let books = try CorrosionBooks(layout, own: store.actor)
         for writer in books.actors { _ = try store.replica.sites.makeOrdinal(of: writer, connection) }

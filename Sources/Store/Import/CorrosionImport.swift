@@ -2,21 +2,21 @@ import CSQLite
 import Glibc
 import PatinaCore
 
-/// Takes databases of Corrosion over with their history; `docs/guides/existing-databases.md` says what is promised.
+/// Imports a Corrosion database with its replication history. `docs/guides/existing-databases.md` lists the guarantees.
 ///
-/// The work is done in a copy, `PATH.importing`, which takes the place of the database in one transaction, or gets its name, when it is
-/// whole. Whatever fails or is cut off before that leaves Corrosion's database as it was, and the next try begins anew.
+/// The conversion runs on a working copy, `PATH.importing`. Once complete, the copy is renamed, or replaces the content of the database in
+/// one transaction. A failure or crash before that leaves Corrosion's database unchanged, and the next attempt starts over.
 package enum CorrosionImport {
-    /// Where Corrosion's database is kept when its file is taken over.
+    /// The path at which an in-place import keeps Corrosion's original database.
     package static func keptPath(of database: String) -> String { DatabaseFiles.resolved(database) + ".corrosion" }
 
-    /// Whether `run` would take the file over where it is.
+    /// Whether `run` would import the file in place.
     package static func isInPlace(_ source: String, _ database: String) -> Bool { CopyFile.isSame(source, database) }
 
-    /// Says what taking a database over would do, and throws what it would be refused with. Changes neither the file nor its log.
+    /// A dry run: reports what an import would do, and throws the errors that it would throw. It changes neither the file nor its WAL.
     ///
-    /// Not for a file that this process has open.
-    /// - Parameter database: where it would go; nil: not known.
+    /// This process must not have the file open.
+    /// - Parameter database: the destination, if known.
     package static func survey(_ source: String, to database: String?, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
         let source = DatabaseFiles.resolved(source)
         let connection = try openUntouched(source)
@@ -27,9 +27,9 @@ package enum CorrosionImport {
         return survey
     }
 
-    /// Makes `database` of `source`, which stays as it is; where both are one file, Corrosion's is kept as `keptPath(of:)`.
+    /// Imports `source` into `database` and leaves `source` unchanged. If both are the same file, the original is kept at `keptPath(of:)`.
     ///
-    /// Not for files that this process has open.
+    /// This process must not have either file open.
     package static func run(_ source: String, to database: String, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
         let (source, database) = (DatabaseFiles.resolved(source), DatabaseFiles.resolved(database))
         let original = try openUntouched(source)
@@ -56,25 +56,25 @@ package enum CorrosionImport {
         defer { removeWork(of: database) }
         try convert(original, survey, into: copy, pace)
         try checkFree(database)
-        // A log without its database is of some other database.
+        // A WAL at the destination belongs to some other database.
         try KeptFiles.moveLog(of: database)
         try rename(copy, to: database)
         return survey
     }
 
-    /// Why an agent cannot keep the history of a database, which it then takes as a plain one; nil when nothing says so.
+    /// The reason why an agent cannot import the history and adopts only the rows; nil if no reason is known.
     static func whyRowsAlone(_ connection: Connection, path: String) throws(StoreError) -> String? {
         try checkStopped(connection, path)
         if try CorrosionLayout.isTooOld(connection) { return "its cr-sqlite is older than 0.16" }
         removeWork(of: path)
-        // Whoever has begun a take-over with the history counts on that.
+        // An import with history was started earlier, so the operator expects the history to be kept.
         guard CopyFile.size(keptPath(of: path)) == nil else { return nil }
         let bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         let (needed, free) = (CorrosionSurvey.bytesNeeded(for: bytes), try freeBytes(beside: path))
         return free < needed ? "that needs \(needed) bytes beside it, and \(free) are free" : nil
     }
 
-    /// Takes the database of a connection over where it is, which keeps its owner, its rights and its links.
+    /// Imports a connection's database in place, which preserves the file's owner, permissions and links.
     static func takeOver(_ connection: Connection, path: String, _ settings: TakeOverSettings) throws(StoreError) -> CorrosionSurvey {
         let pace = TakeOverPace(settings.tell)
         try checkStopped(connection, path)
@@ -94,7 +94,8 @@ package enum CorrosionImport {
                 message: "\(path): another process wrote this database of Corrosion while it was being taken over; nothing was changed. "
                     + "Stop Corrosion and whatever else writes the file")
         }
-        // That of an earlier take-over, or of one that was cut off just here: which, only its owner knows.
+        // An existing file comes from an earlier import, or from one interrupted at this point. Only the operator can tell which, so it is
+        // kept.
         if CopyFile.size(kept) != nil { try rename(kept, to: KeptFiles.freeName(kept)) }
         try rename(partial, to: kept)
         DatabaseFiles.giveToFolder(kept)
@@ -102,7 +103,7 @@ package enum CorrosionImport {
         defer { converted.close() }
         try connection.execute("PRAGMA synchronous = FULL")
         try PageCopy(from: converted, to: connection).run { pace.say("replacing the database: \($0.done) of \($0.total) pages") }
-        // Not needed: the next checkpoint does it as well.
+        // Optional: the next checkpoint would do the same.
         try? connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         return survey
     }
@@ -140,13 +141,13 @@ package enum CorrosionImport {
         try CorrosionConversion(path: copy, survey: survey, pace: pace).run()
     }
 
-    /// Pages, because a VACUUM may give rows new rowids, by which cr-sqlite finds their clocks.
+    /// Copies pages instead of using VACUUM, which may renumber the rowids by which cr-sqlite finds its clocks.
     private static func copyPages(of source: Connection, to path: String, like original: String, _ pace: TakeOverPace) throws(StoreError) {
         CopyFile.remove(path)
         DatabaseFiles.make(path, like: original)
         let copy = try Connection.beside(.file(path))
         defer { copy.close() }
-        // Until it has its name nobody needs it.
+        // The copy needs no durability until it is renamed.
         try copy.execute("PRAGMA synchronous = OFF")
         try PageCopy(from: source, to: copy).run { pace.say("copying to \(path): \($0.done) of \($0.total) pages") }
     }
@@ -157,7 +158,7 @@ package enum CorrosionImport {
 
     private static func partialPath(of database: String) -> String { keptPath(of: database) + ".partial" }
 
-    /// Before the room is measured, too: a try that was cut off has left its files in just that room.
+    /// Removes the working files. This also runs before measuring free space, which an interrupted attempt may still occupy.
     private static func removeWork(of database: String) {
         let copy = workingPath(of: database)
         CopyFile.remove(copy)
@@ -176,7 +177,7 @@ package enum CorrosionImport {
         throw .busy(message: "\(database): there is a database already; move it away, or name another one with --db-path")
     }
 
-    /// Corrosion would lose its tables while it runs. Programs that only read may stay.
+    /// Refuses while Corrosion has the database open, because it would lose its tables. Readers may stay.
     private static func checkStopped(_ connection: Connection, _ path: String) throws(StoreError) {
         guard let process = connection.databaseDescriptor.flatMap(OtherUsers.corrosion(of:)) else { return }
         throw .busy(
@@ -184,7 +185,7 @@ package enum CorrosionImport {
                 + "Stop Corrosion")
     }
 
-    /// Opens a database of Corrosion so that no file is made or written. An ordinary reader would make the log and rebuild its index.
+    /// Opens a Corrosion database without creating or writing any file. An ordinary reader would create the WAL and rebuild its index.
     private static func openUntouched(_ path: String) throws(StoreError) -> Connection {
         var facts = stat()
         guard stat(path, &facts) != 0 || facts.st_mode & S_IFMT == S_IFREG else {
@@ -199,7 +200,7 @@ package enum CorrosionImport {
             connection = try Connection(.file(path), readOnly: true, userStatementLimit: 0)
             sqlite3_busy_timeout(connection.handle, Backup.busyMilliseconds)
         } else if CopyFile.size(path + "-wal") ?? 0 > 0, CopyFile.size(path) ?? 0 > 0 {
-            // Without locks and all alone, SQLite keeps the index of the log in memory.
+            // Without locks and in exclusive mode, SQLite keeps the WAL index in memory.
             connection = try Connection(.virtual(vfs: "unix-none", path: path), readOnly: true, userStatementLimit: 0)
             connection.leaveLog()
             try connection.execute("PRAGMA locking_mode = EXCLUSIVE")

@@ -1,13 +1,14 @@
 import PatinaCore
 
-/// How a database of Corrosion keeps its clocks: which of cr-sqlite's tables are to be believed, and whom their numbers mean.
+/// Detects how a Corrosion database stores its clocks: the cr-sqlite version, which metadata tables are authoritative, and the actor behind
+/// each site ordinal.
 struct CorrosionLayout {
     /// A table that cr-sqlite replicates.
     struct Replicated {
         enum Clocks {
             /// `T__crsql_clock` and `T__crsql_pks`.
             case first(hasTimestamps: Bool)
-            /// `T__crsql_v2_…`. Live rows are found by a hash of the key, or else by the rowid or by the one column of the key.
+            /// `T__crsql_v2_…`. A live row is found by a hash of its key, by its rowid, or by its single key column.
             case second(isHashed: Bool, isByRowid: Bool)
         }
 
@@ -15,35 +16,35 @@ struct CorrosionLayout {
         let clocks: Clocks
 
         var shape: TableShape { declaration.shape }
-        /// One of cr-sqlite's tables beside it, as SQL.
+        /// The quoted name of one of cr-sqlite's metadata tables for this table.
         func part(_ suffix: String) -> String { quoted(shape.name + CorrosionLayout.infix + suffix) }
     }
 
     static let infix = "__crsql_"
-    /// cr-sqlite's numbers of the releases whose tables are known: 0.16.0 to 0.18.x.
+    /// The supported cr-sqlite version numbers: 0.16.0 to 0.18.x.
     private static let releases: Range<Int64> = 16_00_00..<19_00_00
     private static let firstParts = ["clock", "pks"]
     private static let secondParts = ["v2_clock", "v2_pks", "v2_col_map", "v2_tombstones", "v2_tombstone_pks"]
 
     let connection: Connection
-    /// What errors call the database.
+    /// The name of the database in error messages.
     let name: String
     private let listing: SchemaListing
-    /// As people say it: `0.17.0`.
+    /// The cr-sqlite version, such as `0.17.0`.
     private(set) var release = ""
-    /// cr-sqlite's `metadata-write-version`. With 2 it writes both layouts, and only the first is sure to be whole.
+    /// cr-sqlite's `metadata-write-version`. With 2 it writes both layouts, and only the first is guaranteed to be complete.
     private(set) var writeVersion: Int64 = 1
-    /// Clocks name the versions of their writers. Before Fly.io's 0.17 each node numbered what it merged anew.
+    /// Whether clocks carry their writers' version numbers. Before Fly.io's 0.17, each node renumbered the changes that it merged.
     private(set) var hasVersions = false
     private(set) var tables: [Replicated] = []
-    /// Those that cr-sqlite replicates and Patina cannot.
+    /// The tables that cr-sqlite replicates and Patina cannot.
     private(set) var unfit: [(name: String, refusal: StoreError)] = []
     /// Nil in a backup of Corrosion.
     private(set) var own: ActorID?
-    /// All that `crsql_site_id` has, in its order.
+    /// The rows of `crsql_site_id`, by ordinal.
     private(set) var actors: [(ordinal: Int64, actor: ActorID)] = []
 
-    /// - Throws: `StoreError.corrupt` for a layout that is not known, which it names.
+    /// - Throws: `StoreError.corrupt` for an unsupported layout.
     init(_ connection: Connection, name: String) throws(StoreError) {
         (self.connection, self.name) = (connection, name)
         listing = try SchemaListing(connection)
@@ -66,7 +67,7 @@ struct CorrosionLayout {
         for shape in try replicatedShapes() { try add(shape) }
     }
 
-    /// Whether a database is of a release before those whose tables are known.
+    /// Whether the database predates the supported cr-sqlite versions.
     static func isTooOld(_ connection: Connection) throws(StoreError) -> Bool {
         let release = "SELECT coalesce(max(CAST(value AS INTEGER)), 0) FROM crsql_master WHERE key = 'crsqlite_version'"
         return try connection.integer(release) < releases.lowerBound
@@ -74,12 +75,12 @@ struct CorrosionLayout {
 
     func has(_ table: String) throws(StoreError) -> Bool { try listing.shape(of: table) != nil }
 
-    /// Why the database is not taken over.
+    /// The error for a database that cannot be imported.
     func refusal(_ reason: String) -> StoreError {
         .corrupt(message: "\(name): this database of Corrosion is not taken over, and nothing was changed: \(reason)")
     }
 
-    /// The database contradicts itself.
+    /// The error for an inconsistent database.
     func damage(_ what: String) -> StoreError {
         refusal("\(what). Move it away and let this host join with an empty database, or take the file of another host")
     }
@@ -107,7 +108,7 @@ struct CorrosionLayout {
 
     // MARK: Tables
 
-    /// In the order of their names. Clocks of a table that is gone count for nothing.
+    /// The replicated tables, by name. Clocks of a table that no longer exists are ignored.
     private func replicatedShapes() throws(StoreError) -> [TableShape] {
         let parts = try connection.prepareUncached(
             """
@@ -123,7 +124,7 @@ struct CorrosionLayout {
         return shapes
     }
 
-    /// Judges the table as if a schema file declared it.
+    /// Validates the table as if a schema file declared it.
     private mutating func add(_ shape: TableShape) throws(StoreError) {
         let text = ([shape.sql] + shape.createdIndexes.compactMap(\.sql)).joined(separator: "\n;")
         let script = try SchemaScript.judge([SchemaFile(path: "the definition of \(shape.name)", text: text)])
@@ -159,7 +160,7 @@ struct CorrosionLayout {
         return .second(isHashed: isHashed, isByRowid: isByRowid)
     }
 
-    /// A column more may give the others another meaning, so they have to be exactly these.
+    /// Requires exactly these columns, because an additional one might change the meaning of the others.
     private func expect(_ table: String, _ columns: [String]) throws(StoreError) {
         guard let found = try listing.shape(of: table)?.columns.map(\.name) else { throw unknown("it has no table \(table)") }
         guard found.map(folded).sorted() == columns.map(folded).sorted() else {

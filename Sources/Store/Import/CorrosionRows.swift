@@ -1,23 +1,23 @@
 import PatinaCore
 
-/// Reads the rows and the deletions of one table with their clocks, one at a time, from either layout of cr-sqlite. Writes nothing.
+/// Streams the live rows and tombstones of one table with their clocks, from either cr-sqlite layout. It writes nothing.
 struct CorrosionRows {
-    /// One of cr-sqlite's clocks: who wrote a cell, or made or deleted a row.
+    /// A cr-sqlite clock entry: the write of a cell, or the creation or deletion of a row.
     struct Mark {
-        /// Among the table's replicated columns; nil for the sentinel.
+        /// The index among the table's replicated columns; nil for the sentinel.
         var column: Int?
         var columnVersion: UInt64
         var site = 0
-        /// 0: no version that peers know of holds it. It becomes part of a new one of this node.
+        /// 0 if the write belongs to no version that peers know. It then becomes part of a new local version.
         var version: UInt64 = 0
         var sequence: UInt64 = 0
-        /// NTP64; 0: not known.
+        /// An NTP64 time; 0 if unknown.
         var timestamp: UInt64 = 0
     }
 
     struct Row {
         var rowid: Int64 = 0
-        /// Packed; of a deletion it may be a `HashedKey`.
+        /// The packed key. For a tombstone it may be a `HashedKey`.
         var key: [UInt8]
         var causalLength: UInt64 = 1
         /// At least one.
@@ -36,9 +36,9 @@ struct CorrosionRows {
     /// Bits of a `cell_key` that number the column.
     private static let columnBits: Int64 = 12
 
-    /// Calls `body` with each deletion, then with each live row, and counts them.
+    /// Calls `body` with each tombstone and then each live row, and returns their counts.
     ///
-    /// - Throws: `StoreError.corrupt` for rows that cannot travel, and for clocks that contradict the rows.
+    /// - Throws: `StoreError.corrupt` for rows that cannot be replicated, and for clocks that contradict the rows.
     func read(_ body: (Row) throws(StoreError) -> Void) throws(StoreError) -> CorrosionSurvey.TableCounts {
         var counts = CorrosionSurvey.TableCounts(name: shape.name)
         try readDeletions(&counts, body)
@@ -110,7 +110,7 @@ struct CorrosionRows {
                 throw layout.damage("table '\(shape.name)' has the row \(rules.key(of: rows, from: 1)), which its clocks call deleted")
             }
             if row.marks.isEmpty {
-                // Whatever anybody else has written to the row wins, as it would in cr-sqlite.
+                // With column version 0, any other node's write to the row wins, as it would in cr-sqlite.
                 row.marks = columns.indices.map { Mark(column: $0, columnVersion: 0) }
                 if columns.isEmpty { row.marks = [Mark(column: nil, columnVersion: row.causalLength)] }
                 counts.rowsWithoutClock += 1
@@ -124,14 +124,14 @@ struct CorrosionRows {
             counts.clocksWithoutRow = Int(all) - counts.deletions - known
         case .second:
             counts.clocksWithoutRow = Int(try connection.integer("SELECT count(*) FROM \(table.part("v2_pks"))")) - known
-            // Both at once is what another hash would look like, or rows that were numbered anew.
+            // Both clocks without rows and rows without clocks suggest a different hash function or renumbered rows.
             guard counts.clocksWithoutRow == 0 || known == counts.rows else {
                 throw layout.damage("\(counts.rows - known) rows of table '\(shape.name)' do not match the keys in \(table.part("v2_pks"))")
             }
         }
     }
 
-    /// The statements that lead from a row to its clocks.
+    /// The statements that find the clocks of a row.
     private struct Lookup {
         /// Gives `__crsql_key`, and in the second layout the causal length.
         let row: PreparedStatement
@@ -169,7 +169,7 @@ struct CorrosionRows {
         }
     }
 
-    /// False when cr-sqlite knows nothing of the row. Cells of columns that were dropped are left out.
+    /// Returns false if cr-sqlite has no metadata for the row. Cells of dropped columns are skipped.
     private func readClock(of row: inout Row, _ source: PreparedStatement, _ lookup: Lookup) throws(StoreError) -> Bool {
         guard case .second(let isHashed, let isByRowid) = table.clocks else {
             for index in 1...Int32(row.key[0]) { try lookup.row.bind(index, source.value(index)) }
@@ -198,7 +198,7 @@ struct CorrosionRows {
                 if let column = lookup.columnsByID[lookup.cells.integer(5)] {
                     row.marks.append(try mark(lookup.cells, column: column))
                 } else if lookup.cells.integer(5) == 0, shape.replicatedColumns.isEmpty {
-                    // The one cell of a table of keys only.
+                    // The only cell of a table that has only key columns.
                     row.marks.append(try mark(lookup.cells, column: nil))
                 }
             }
@@ -228,7 +228,7 @@ struct CorrosionRows {
     /// - Parameter row: begins with the column version, the site, the version, the sequence number and the timestamp.
     private func mark(_ row: PreparedStatement, column: Int?) throws(StoreError) -> Mark {
         var mark = Mark(column: column, columnVersion: try counter(row.integer(0)))
-        // Rows that were there before their table was replicated may be of version 0, which nobody ever asks for.
+        // Rows that predate the table's replication may have version 0, which peers never request.
         guard layout.hasVersions, row.integer(2) > 0 else { return mark }
         guard let site = sites[row.integer(1)] else {
             throw layout.damage("a clock of table '\(shape.name)' names the site \(row.integer(1)), which crsql_site_id does not have")

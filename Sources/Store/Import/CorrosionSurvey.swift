@@ -1,30 +1,32 @@
 import PatinaCore
 
-/// What is in a database of Corrosion, and so what taking it over does. Comes of reading every row and clock as that will.
+/// A description of a Corrosion database and of what importing it will do. It is made by reading every row and clock as the import does, so
+/// it also finds the import's errors.
 package struct CorrosionSurvey: Sendable {
     package struct TableCounts: Hashable, Sendable {
         package let name: String
         package var rows = 0
         package var deletions = 0
-        /// Of the deletions those of whose key a hash alone is left.
+        /// The deletions for which only a hash of the key is known.
         package var deletionsWithoutKey = 0
-        /// Of the rows those that cr-sqlite would never have sent to anybody.
+        /// The rows that cr-sqlite would never have replicated.
         package var rowsWithoutClock = 0
-        /// Rows that cr-sqlite takes for present, and that are not.
+        /// The rows that cr-sqlite considers live but that do not exist.
         package var clocksWithoutRow = 0
     }
 
     package let path: String
     package let bytes: Int64
-    /// Of cr-sqlite: `0.17.0`.
+    /// The cr-sqlite version, such as `0.17.0`.
     package let release: String
     /// 1: `T__crsql_clock`; 2: `T__crsql_v2_clock`.
     package let layout: Int
-    /// Nil for a backup of Corrosion: the node takes a new one.
+    /// Nil for a Corrosion backup, in which case the node gets a new actor ID.
     package let actor: ActorID?
-    /// False for files of before cr-sqlite 0.17: all rows and deletions become new versions of this node, with their column versions.
+    /// False before cr-sqlite 0.17. All rows and deletions then become new local versions, and keep their column versions.
     package let keepsVersions: Bool
-    /// Corrosion has left a log, so peers may have versions of this node that the file lacks: its numbers go on from the clock.
+    /// Corrosion left a WAL, so peers may have versions of this node that the file lacks. Version numbers then continue from the wall
+    /// clock.
     package let isUnclean: Bool
     package private(set) var tables: [TableCounts] = []
     /// The highest version of each actor that has one, in the order of cr-sqlite's ordinals.
@@ -33,18 +35,18 @@ package struct CorrosionSurvey: Sendable {
     package private(set) var missingVersions: UInt64 = 0
     package let partialVersions: Int
     package let members: Int
-    /// Tables that cannot be replicated and that no schema file declares: their rows stay, for this host alone.
+    /// Tables that cannot be replicated and that no schema file declares. Their rows remain, on this host only.
     package let leftTables: [String]
     package let clusterID: UInt16?
     /// A sentence for each index that this SQLite cannot compute for some row. The import suspends these indexes.
     package private(set) var failingIndexes: [String] = []
 
-    /// Free bytes that the work needs beside the database: for a copy to work in and its log, then for the copy that is kept.
+    /// The free space needed next to the database: first for the working copy and its WAL, then for the preserved original.
     package var bytesNeeded: Int64 { Self.bytesNeeded(for: bytes) }
 
     static func bytesNeeded(for bytes: Int64) -> Int64 { 2 * bytes }
 
-    /// - Throws: `StoreError.corrupt` with why the database is not taken over; the errors of a schema that does not fit its tables.
+    /// - Throws: `StoreError.corrupt` if the database cannot be imported, or a schema error if the schema does not fit its tables.
     init(_ connection: Connection, path: String, _ settings: TakeOverSettings, _ pace: TakeOverPace) throws(StoreError) {
         // The indexes are evaluated with the functions that the agent has.
         connection.addNewerFunctions()
@@ -59,11 +61,11 @@ package struct CorrosionSurvey: Sendable {
         (partialVersions, members, clusterID) = (books.partialVersions, books.members.count, books.clusterID)
         leftTables = found.unfit.map { $0.name }
         let wanted = try SchemaScript(settings.schema).tables
-        // Without schema files nobody can tell that a table is not wanted.
+        // Without schema files, every table is assumed to be needed.
         for unfit in found.unfit {
             if wanted.isEmpty || wanted.contains(where: { folded($0.shape.name) == folded(unfit.name) }) { throw unfit.refusal }
         }
-        // Or else the agent would take the database over, and then not start.
+        // Otherwise the agent would import the database and then fail to start.
         for declared in wanted {
             guard let present = found.tables.first(where: { folded($0.shape.name) == folded(declared.shape.name) }) else { continue }
             _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
@@ -88,7 +90,7 @@ package struct CorrosionSurvey: Sendable {
         }
     }
 
-    /// For people: what is there, and what becomes of it.
+    /// The survey as lines of text for the operator.
     package var sentences: [String] {
         var lines = ["\(path) is a database of Corrosion (cr-sqlite \(release), layout \(layout)) of \(bytes) bytes"]
         for table in tables {

@@ -1,12 +1,13 @@
 import PatinaCore
 
-/// Gives the versions that imported clocks name their rows and key lists. Clocks come row by row and lists go version by version, so what
-/// each version has of each row is noted in a table, which SQLite sorts. Within one transaction.
+/// Writes the imported clocks, and builds the version records and key lists that they refer to, within one transaction.
+///
+/// Clocks arrive by row but key lists are stored by version, so the entries go through a work table that SQLite sorts.
 struct ImportedVersions {
-    /// Where every imported version ends. cr-sqlite does not keep that, and the highest sequence number that is left differs from host to
-    /// host. Pieces from two hosts fit each other only if they agree, so all take the highest that cr-sqlite can give out.
+    /// The last sequence number of every imported version. cr-sqlite does not store it, and the highest surviving one differs between
+    /// hosts. Chunks from two hosts combine only if they agree on it, so all use cr-sqlite's maximum.
     static let lastSequence = UInt64(Int32.max)
-    /// Rows of a new version for clocks that cannot stay in theirs.
+    /// The rows per new version, for clocks that cannot stay in their original version.
     private static let reissuedRows = 4_096
 
     private let replica: ReplicaState
@@ -46,7 +47,7 @@ struct ImportedVersions {
         try note.bind(5, table.id)
         try note.bind(6, clock.exists ? 0 : 1)
         if clock.exists, table.keying != .packedKey { try note.bind(7, row.rowid) } else { try note.bind(7, blob: row.key) }
-        // One note for each run of sequence numbers: rows may have been written alternately.
+        // One entry for each run of sequence numbers, because writes to different rows may be interleaved.
         var start = 0
         for (index, mark) in marks.enumerated() {
             if index + 1 < marks.count, marks[index + 1].site == mark.site, marks[index + 1].version == mark.version,
@@ -60,12 +61,12 @@ struct ImportedVersions {
             try note.bind(4, mark.timestamp)
             try note.run()
             start = index + 1
-            // cr-sqlite merges versions as a whole, whatever the books say.
+            // cr-sqlite merges versions atomically, so this one is complete regardless of the bookkeeping.
             if mark.version > 0, !complete[mark.site].contains(mark.version) { complete[mark.site].insert(mark.version) }
         }
     }
 
-    /// - Parameter marks: loses a sentinel that is no write of its own.
+    /// - Parameter marks: a sentinel that is not a separate write is removed from it.
     private static func clock(causalLength: UInt64, _ marks: inout [CorrosionRows.Mark]) -> RowClock {
         var clock = RowClock(causalLength: causalLength)
         for mark in marks {
@@ -78,14 +79,15 @@ struct ImportedVersions {
         clock.cells.sort { $0.column < $1.column }
         if let index = marks.firstIndex(where: { $0.column == nil }) {
             let mark = marks[index]
-            // Where a cell came before the resurrection of its row, cr-sqlite has made a sentinel with the numbers of that cell.
+            // If a cell arrived before the resurrection of its row, cr-sqlite created a sentinel with that cell's version and sequence
+            // number.
             let isDerived =
                 causalLength > 1 && mark.version > 0
                 && clock.cells.contains { ($0.site, $0.version, $0.sequence) == (mark.site, mark.version, mark.sequence) }
             clock.sentinel = SentinelClock(site: mark.site, version: mark.version, sequence: mark.sequence, isDerived: isDerived)
             if isDerived { marks.remove(at: index) }
         } else if causalLength > 1, let cell = marks.first {
-            // The second layout does not say who brought a row back.
+            // The second layout does not record which write resurrected a row.
             clock.sentinel = SentinelClock(site: cell.site, version: cell.version, sequence: cell.sequence, isDerived: true)
         }
         return clock
@@ -93,9 +95,11 @@ struct ImportedVersions {
 
     // MARK: Versions
 
-    /// Writes the rows of all versions. What is of version 0, or of a version in which a sequence number stands for two writes (cr-sqlite
-    /// gives a number out again after a ROLLBACK TO, and when it fills in a new column), could not be served: it moves to new versions of
-    /// this node. Column versions stay, so that this undoes no later write.
+    /// Writes the records of all versions.
+    ///
+    /// Two kinds of changes could not be served to peers and move to new local versions: those of version 0, and those of a version that
+    /// uses a sequence number twice. cr-sqlite reuses one after a ROLLBACK TO and when it backfills a new column. Column versions are kept,
+    /// so the move overrides no later write.
     ///
     /// - Parameter isUnclean: peers may have versions of this node that the database lacks.
     mutating func finish(isUnclean: Bool, _ pace: TakeOverPace) throws(StoreError) {
@@ -139,7 +143,7 @@ struct ImportedVersions {
         try finishReissue()
     }
 
-    /// Moves what a version has of a row to the new one.
+    /// Moves a version's changes to a row into the new version.
     private mutating func move(_ row: ListedRow, of table: Table, site: Int, version: UInt64) throws(StoreError) {
         let (clocks, own) = (replica.clocks, replica.ownSite)
         let (rowid, key): (Int64, [UInt8]) =
@@ -165,7 +169,7 @@ struct ImportedVersions {
                 column: cell.column, columnVersion: cell.columnVersion, site: own, version: nextVersion, sequence: next)
             next += 1
         }
-        // An earlier note of the row has moved it all.
+        // An earlier entry for this row has moved them already.
         guard next > first else { return }
         if clock.exists {
             ClockRecord.encode(table.recorded(clock), hash: found?.hash, into: &record)
@@ -195,7 +199,7 @@ struct ImportedVersions {
 
         let site: Int
         let version: UInt64
-        /// Of a new version: how many are given out.
+        /// For a new version: the sequence numbers assigned so far.
         var sequences: UInt64 = 0
         private(set) var rows = 0
         private let connection: Connection

@@ -1,15 +1,15 @@
 import Glibc
 
-/// Other processes that have a database open: each holds SQLite's shared lock for as long as it has a database with a log open.
+/// Finds other processes that have a database open, by the shared lock that SQLite holds on an open WAL-mode database.
 enum OtherUsers {
-    /// One of them; 0 for one of another container.
+    /// The ID of one such process; 0 if it is in another PID namespace.
     static func first(of descriptor: CInt) -> pid_t? {
         // SHARED_FIRST and SHARED_SIZE of SQLite's file format.
         var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 0x4000_0002, l_len: 510, l_pid: 0)
         return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK) ? lock.l_pid : nil
     }
 
-    /// One that can write the tables of cr-sqlite, as far as the system shows that: what another user has loaded it does not.
+    /// A process that is Corrosion or has loaded cr-sqlite. The libraries of another user's process are not visible.
     static func corrosion(of descriptor: CInt) -> pid_t? {
         guard let first = first(of: descriptor) else { return nil }
         var (facts, users) = (stat(), [first])
@@ -28,7 +28,7 @@ enum OtherUsers {
         }
     }
 
-    /// With their ends; none of a file that cannot be read.
+    /// The lines of a file, with their newlines; empty if it cannot be read.
     private static func lines(of path: String) -> [String] {
         guard let file = fopen(path, "re") else { return [] }
         defer { fclose(file) }

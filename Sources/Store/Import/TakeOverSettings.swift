@@ -1,9 +1,9 @@
-/// What whoever takes a database of Corrosion over has to say, and wants to hear.
+/// The options of a Corrosion import, and the callback for its progress messages.
 package final class TakeOverSettings: Sendable {
-    /// What is going to be applied afterwards: a database that it does not fit is left as it is.
+    /// The schema that will be applied afterwards. A database that it does not fit is not imported.
     let schema: [SchemaFile]
     let allowsDestruction: Bool
-    /// Gets sentences for people: first what will happen, then every few seconds how far it is.
+    /// Receives messages for the operator: first the plan, then progress every few seconds.
     let tell: @Sendable (String) -> Void
 
     package init(schema: [SchemaFile] = [], allowsDestruction: Bool = false, tell: @escaping @Sendable (String) -> Void = { _ in }) {
@@ -11,10 +11,10 @@ package final class TakeOverSettings: Sendable {
     }
 }
 
-/// Tells how far long work is, and nothing of work that is soon done.
+/// Reports the progress of an import at most every five seconds, so that a short import reports none.
 final class TakeOverPace {
     private static let pauseNanoseconds: Int64 = 5_000_000_000
-    /// Rows between two looks at the clock.
+    /// The rows between two readings of the clock.
     private static let stride = 4_096
 
     private let tell: (String) -> Void

@@ -1,6 +1,7 @@
-/// Takes references to other tables out of a CREATE TABLE. They are not enforced, so it means the same without.
+/// Removes foreign key clauses from a CREATE TABLE, so that it does not reveal hidden tables. They are not enforced, so the meaning is
+/// unchanged.
 enum ForeignKeyClauses {
-    /// - Parameter isHidden: whether the table of this name is not to be named.
+    /// - Parameter isHidden: whether references to this table have to be removed.
     static func removing(from createTable: String, where isHidden: (String) -> Bool) -> String {
         let text = Array(createTable.utf8)
         let (scanner, tokens) = (SQLScanner(text), SQLScanner.tokens(of: text))
@@ -27,7 +28,7 @@ enum ForeignKeyClauses {
             if word(start - 1) == ",", [",", ")"].contains(word(end)) { start -= 1 }
             guard start > 0, end < tokens.count else { continue }
             result += text[copied..<max(copied, tokens[start - 1].range.upperBound)]
-            // Constraints without commas between them that have all gone leave one behind.
+            // Removing several constraints that had no commas between them leaves one comma too many.
             if [",", ")"].contains(word(end)), result.last == UInt8(ascii: ",") { result.removeLast() }
             copied = tokens[end - 1].range.upperBound
             if tokens[end].kind == .word, tokens[end].range.lowerBound == copied { result.append(UInt8(ascii: " ")) }

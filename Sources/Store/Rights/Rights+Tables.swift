@@ -1,20 +1,20 @@
 import CSQLite
 
 extension Rights {
-    /// Those of the one token for everything. No named token has its name.
+    /// The rights of the unrestricted token. No named token can have this name.
     package static let everything: Rights = {
         var rights = Rights(name: "(everything)")
         (rights.read, rights.write, rights.follow, rights.administers) = (.all, .all, .all, true)
         return rights
     }()
 
-    /// What the log of writes calls whoever showed no token.
+    /// The name in the write log for a client without a token.
     package static let nobody = "(none)"
 
     private static let members = "__patina_members"
 
-    /// Most of the node's own tables have values of all others. Of them, an administrator who may not read everything gets those that
-    /// have none.
+    /// Most internal tables contain values from all other tables. An administrator without full read access may read only those that do
+    /// not.
     package func mayRead(_ table: String) -> Bool {
         guard Self.isOfNode(table) else { return read.lists(table) }
         return administers && [Self.members, WriteLog.table].contains(folded(table))
@@ -26,7 +26,7 @@ extension Rights {
         Self.isOfNode(table) ? administers && folded(table) == Self.members : follow.lists(table)
     }
 
-    /// That the table exists, and its definition.
+    /// Whether the token may see that the table exists, and its definition.
     package func mayKnow(_ table: String) -> Bool { mayRead(table) || mayWrite(table) || mayFollow(table) }
 
     package var readsEverything: Bool { administers && read == .all }
@@ -34,7 +34,7 @@ extension Rights {
     package var followsNothing: Bool { !administers && follow == .named([]) }
     var transactsFreely: Bool { readsEverything && write == .all }
 
-    /// Whether both know the same tables, and may read the same ones for a purpose. False may only mean that this is not obvious.
+    /// Whether both tokens see the same tables and may read the same ones for this purpose. It may return false for equivalent rights.
     func seesTheSame(as other: Rights, for purpose: VisibleSchema.Purpose) -> Bool {
         guard administers == other.administers else { return false }
         let (ours, theirs) = purpose == .following ? (follow, other.follow) : (read, other.read)
@@ -50,7 +50,7 @@ extension Rights {
     }
 }
 
-// By bytes: names that Swift calls equal may spell a letter in two ways, which are two tables for SQLite.
+// Names are compared by bytes: Swift treats canonically equivalent strings as equal, but for SQLite they are different tables.
 extension Rights.Tables {
     fileprivate func lists(_ table: String) -> Bool {
         guard case .named(let names) = self else { return true }
@@ -64,7 +64,7 @@ extension Rights.Tables {
     }
 }
 
-/// Who asks. Requests carry one pointer, which is nil for those without a token.
+/// The holder of a named token. It boxes the rights so that a request carries one pointer, which is nil without a token.
 package final class Bearer: Sendable {
     package let rights: Rights
 

@@ -1,19 +1,19 @@
-/// What the bearer of a named token may do, table by table. Wherever rights are optional, nil is everything.
+/// The per-table permissions of a named API token. Where rights are optional, nil means unrestricted.
 package struct Rights: Hashable, Sendable {
-    /// Tables and views by name, compared as SQLite does: whatever the case of ASCII letters.
+    /// A set of tables and views. Names are compared as in SQLite, ignoring the case of ASCII letters.
     package enum Tables: Hashable, Sendable {
         case all
         /// In lower case and ascending order.
         case named([String])
     }
 
-    /// The token's, for the log of writes and for errors.
+    /// The token's name, for the write log and for errors.
     package var name: String
     package var read = Tables.named([])
     package var write = Tables.named([])
     /// Subscriptions, updates and the feed of changes.
     package var follow = Tables.named([])
-    /// The node's own tables, and what doors tell of the node and the cluster.
+    /// Access to the internal tables, and to the node and cluster information that listeners serve.
     package var administers = false
 
     package init(name: String) { self.name = name }

@@ -1,6 +1,6 @@
 import CSQLite
 
-/// Tells reading from writing among the tables of a `VisibleSchema`, and notes what a statement reads.
+/// The SQLite authorizer of a `VisibleSchema`. It enforces a token's read and write rights, and records what a statement reads.
 final class RightsAuthorizer {
     /// False while the schema is copied.
     var isWatching = false
@@ -8,17 +8,17 @@ final class RightsAuthorizer {
     private(set) var refusal: StoreError?
     private(set) var readsSchema = false
     var readsRows = false
-    /// The table into which the statement inserts although it may not read it.
+    /// A table that the statement inserts into and that the token may not read.
     private(set) var blindInsert: String?
 
     var rights: Rights
     private let purpose: VisibleSchema.Purpose
     private var sql = ""
-    /// Folded names of the tables and views that are there, and of those that have a trigger which is not.
+    /// The case-folded names of the visible tables and views, and of the tables with a trigger that could not be copied.
     private var present: Set<[UInt8]> = []
     private var unwritable: Set<[UInt8]> = []
 
-    /// Those that tell of the schema or of the library. The others tell of the file, which has all tables.
+    /// The PRAGMAs that describe only the schema or the library. The others describe the file, which includes hidden tables.
     private static let pragmas: Set<String> = [
         "collation_list", "compile_options", "database_list", "encoding", "foreign_key_list", "function_list", "index_info", "index_list",
         "index_xinfo", "pragma_list", "table_info", "table_list", "table_xinfo",
@@ -57,7 +57,7 @@ final class RightsAuthorizer {
         .forbidden("this token may not \(purpose == .following ? "follow" : "read") the table \(table)", sql: sql)
     }
 
-    /// For a statement of a kind that is not for the purpose.
+    /// The error for a kind of statement that this purpose does not allow.
     var refusalOfKind: StoreError {
         switch purpose {
         case .query: .forbidden("this token may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
@@ -78,7 +78,7 @@ final class RightsAuthorizer {
             guard String(cString: second) == "total_changes" else { return nil }
             return .forbidden("total_changes() counts the rows of all tables: this token may call changes()", sql: sql)
         case SQLITE_PRAGMA: return purpose == .query && Self.pragmas.contains(folded(name)) ? nil : refusalOfKind
-        // The store judges these as it does for everybody.
+        // The store checks these as it does for any client.
         case SQLITE_TRANSACTION, SQLITE_SAVEPOINT: return purpose == .transaction ? nil : purpose == .query ? .notReadOnly : refusalOfKind
         default: return refusalOfKind
         }
@@ -88,7 +88,7 @@ final class RightsAuthorizer {
         let name = folded(table)
         if has(name) { return mayRead(name) ? nil : refusal(toRead: table) }
         if Self.schemaTables.contains(name) {
-            // SQLite says that of the rowid when it connects a table function.
+            // SQLite reports a read of the rowid when it connects a table-valued function.
             if column != "ROWID" { readsSchema = true }
             return nil
         }
@@ -97,13 +97,13 @@ final class RightsAuthorizer {
             return Self.pragmas.contains(String(name.dropFirst("pragma_".count))) ? nil : refusal(toRead: table)
         }
         if name.hasPrefix("sqlite_") { return refusal(toRead: table) }
-        // A part of the query of which no column is used. `QueryAuthorizer` takes it for the table of that name, if there is one.
+        // A subquery none of whose columns are used. `QueryAuthorizer` would mistake it for a table of the same name.
         guard purpose == .following, !QueryAuthorizer.tableFunctions.contains(name) else { return nil }
         return .statementRefused(message: "the query uses no column of \(table): name one, as in count(column)", sql: sql)
     }
 
     private func judgeWriting(_ table: String, isInsert: Bool) -> StoreError? {
-        // SQLite says so when it connects a table function, and refuses by itself a statement that does write there.
+        // SQLite reports this when it connects a table-valued function, and itself rejects real writes to these tables.
         if Self.schemaTables.contains(table) { return nil }
         guard purpose == .transaction else { return purpose == .query ? .notReadOnly : refusalOfKind }
         guard rights.mayWrite(table), !unwritable.contains(Self.key(table)) else {

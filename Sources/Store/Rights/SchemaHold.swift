@@ -1,8 +1,8 @@
 import CSQLite
 import PatinaCore
 
-/// Keeps a reading connection in one snapshot, so that a statement runs with the schema for which it was admitted: SQLite compiles it
-/// anew, without asking, when that has changed.
+/// Keeps a reader connection in one snapshot, so that a statement runs with the schema for which it was authorized. After a schema change
+/// SQLite would silently recompile it.
 final class SchemaHold {
     let version: Int64
     private let statement: PreparedStatement

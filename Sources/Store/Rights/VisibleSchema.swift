@@ -1,13 +1,14 @@
 import CSQLite
 import Glibc
 
-/// An empty database with the tables that a token may know, and nothing else. Each of its statements is compiled here first.
+/// An empty database that contains only the tables visible to a token. Each of the token's statements is compiled here first.
 ///
-/// SQLite's authorizer alone would not do: it is asked after names were looked up, so that errors tell which tables and columns there are,
-/// and not at all for `USING`, `NATURAL JOIN` and `INSERT INTO a SELECT * FROM b`. Here a forbidden table does not exist, so no error can
-/// depend on it; and what compiles here means the same tables in the real database. Statements about the schema are answered from here.
+/// SQLite's authorizer alone is not enough. It runs after name resolution, so errors would reveal which tables and columns exist, and it is
+/// not called for `USING`, `NATURAL JOIN` or `INSERT INTO a SELECT * FROM b`. Here a forbidden table does not exist, so no error can depend
+/// on it, and a statement that compiles here refers to the same tables in the real database. Queries about the schema are answered from
+/// here.
 ///
-/// Belongs to one connection, and to one version of its schema.
+/// It belongs to one connection and one version of its schema.
 final class VisibleSchema {
     enum Purpose { case query, transaction, following }
 
@@ -15,14 +16,14 @@ final class VisibleSchema {
     let purpose: Purpose
     let connection: Connection
     private let authorizer: RightsAuthorizer
-    /// Root pages of the tables that may be known and not read, and of their indexes.
+    /// The root pages of the tables that are visible but not readable, and of their indexes.
     private var unreadable: [Int64: String] = [:]
     private var sequencePage: Int64?
-    /// Tables that are not here, and have the name of a table function, which here would stand in for them.
+    /// Hidden tables that share a name with a table-valued function, to which the name would resolve here.
     private var hiddenFunctions: [String] = []
     /// The texts of all triggers, folded; empty when there are none.
     private var triggers: [UInt8] = []
-    /// Texts that have passed, and their bytes.
+    /// The statements that have been authorized, and their total size.
     private var passed: Set<[UInt8]> = []
     private var passedBytes = 0
     /// The memory of the empty database.
@@ -31,13 +32,13 @@ final class VisibleSchema {
     /// An estimate of the memory that it holds.
     var bytes: Int { databaseBytes + passedBytes }
 
-    /// Beyond it all are forgotten.
+    /// The cache of authorized statements is emptied when it exceeds this size.
     static let passedByteLimit = 128 << 10
     /// What SQLite does not report: the connection with its functions and modules, and our own record of each definition.
     private static let (connectionBytes, definitionBytes) = (64 << 10, 128)
-    /// Bytes of a value and of a pattern in a statement about the schema: nothing interrupts a LIKE.
+    /// The size limits of values and patterns in a query about the schema, because LIKE cannot be interrupted.
     private static let (longestValue, longestPattern): (Int32, Int32) = (4 << 20, 250)
-    /// Of SQLite's machine, between two looks at whether a query is to end. Fewer than a row takes, whose LIKE may take a second.
+    /// The VDBE instructions between two checks for interruption. This is less than one row takes, whose LIKE may run for a second.
     private static let stepsBetweenLooks: Int32 = 4
 
     /// - Parameter real: its schema is read, in the snapshot in which the statements will run.
@@ -47,13 +48,13 @@ final class VisibleSchema {
         connection = try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 0, hasLookaside: false)
         try connection.execute("PRAGMA page_size = 512")
         try connection.execute("PRAGMA temp_store = MEMORY")
-        // The writer may have it, and then what REPLACE pushes out fires the triggers of deletions.
+        // The writer may have this on, in which case the rows that REPLACE removes fire delete triggers.
         try connection.execute("PRAGMA recursive_triggers = ON")
         if purpose == .transaction { connection.nextVersion = { () throws(StoreError) in 0 } }
         AllowedSQL.dropModules(of: connection)
         try QueryFunctions.install(on: connection)
         authorizer.install(connection.handle)
-        // Whoever ends a query knows the real connection only.
+        // Interruptions are sent to the real connection only.
         sqlite3_progress_handler(connection.handle, Self.stepsBetweenLooks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
         try copy(try Definition.all(of: real))
         try connection.execute("PRAGMA query_only = ON")
@@ -69,7 +70,7 @@ final class VisibleSchema {
 
     deinit { connection.close() }
 
-    /// Passes to a token that sees the same tables. Its right to write may differ, and then no earlier verdict holds for it.
+    /// Switches to another token that sees the same tables. If its write rights differ, earlier authorizations are discarded.
     func adopt(_ other: Rights) {
         guard purpose == .transaction, !rights.write.isSpelled(as: other.write) else { return }
         (authorizer.rights, passed, passedBytes) = (other, [], 0)
@@ -80,7 +81,7 @@ final class VisibleSchema {
     private struct Definition {
         let type: String, name: String, table: String, sql: String
 
-        /// By name: the order in which they were made would tell of others.
+        /// Sorted by name, because the order of creation would reveal hidden objects.
         static func all(of real: Connection) throws(StoreError) -> [Definition] {
             let listed = try real.prepareUncached(
                 "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE sql IS NOT NULL "
@@ -94,7 +95,7 @@ final class VisibleSchema {
     }
 
     private func copy(_ all: [Definition]) throws(StoreError) {
-        // What a virtual table reads nobody can tell.
+        // Virtual tables are left out, because what they read cannot be determined.
         for table in all where table.type == "table" && rights.mayKnow(table.name) && !table.sql.hasPrefix("CREATE VIRTUAL") {
             if try make(ForeignKeyClauses.removing(from: table.sql) { !rights.mayKnow($0) }) { authorizer.add(table.name) }
         }
@@ -110,7 +111,7 @@ final class VisibleSchema {
         let functions = QueryAuthorizer.tableFunctions.union(AllowedSQL.modules)
         hiddenFunctions = all.filter { ["table", "view"].contains($0.type) && !authorizer.has($0.name) }.map { folded($0.name) }
             .filter(functions.contains)
-        // Before the views are there: nobody writes through those.
+        // Selected before the views are added, because writing through views is not allowed.
         let ofTables = all.filter { $0.type == "trigger" && purpose == .transaction && authorizer.has($0.table) }
         try copyViews(all.filter { $0.type == "view" && authorizer.mayRead($0.name) })
         for trigger in ofTables {
@@ -119,7 +120,7 @@ final class VisibleSchema {
         }
     }
 
-    /// A view has the rights of who asks: one that needs more is not there, nor are those that are made of it.
+    /// A view runs with the caller's rights. One that needs more is left out, as are the views built on it.
     private func copyViews(_ granted: [Definition]) throws(StoreError) {
         var views: [Definition] = []
         for view in granted where try make(view.sql) {
@@ -149,7 +150,7 @@ final class VisibleSchema {
         }
     }
 
-    /// False for what needs a function or a collation of another program.
+    /// Returns false if the definition needs a function or collation of another program.
     private func make(_ sql: String) throws(StoreError) -> Bool {
         do throws(StoreError) {
             try connection.execute(sql)
@@ -164,7 +165,7 @@ final class VisibleSchema {
 
     /// Throws unless the token may run the statement.
     ///
-    /// - Returns: nil when it is for the real database. For a query about the schema, the statement that answers it here.
+    /// - Returns: nil if it should run on the real database. For a query about the schema, the statement that answers it here.
     @discardableResult
     func admit(_ sql: String) throws(StoreError) -> PreparedStatement? {
         let text = Array(sql.utf8)
@@ -184,7 +185,7 @@ final class VisibleSchema {
         return nil
     }
 
-    /// Triggers have the rights of who writes. What one lacks is not said: it would be the name of another table.
+    /// Triggers run with the writer's rights. The error does not name the missing right, which would reveal another table.
     private func inspectTriggers(of sql: String) throws(StoreError) {
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
         do throws(StoreError) { _ = try inspect(sql, beside: triggers) } catch {
@@ -201,12 +202,12 @@ final class VisibleSchema {
         var scanner = SQLScanner(compiled)
         var first = scanner.next()
         while first?.kind == .symbol(UInt8(ascii: ";")) { first = scanner.next() }
-        // By a list: of `DROP TABLE IF EXISTS x` the authorizer hears only where there is an x.
+        // An allowlist is needed because the authorizer sees `DROP TABLE IF EXISTS x` only if x exists.
         switch first.map({ scanner.text(of: $0) }) ?? "" {
         case "SELECT", "VALUES", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE": break
         case "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "COMMIT", "END": return nil
         case "PRAGMA" where purpose == .query: return prepared
-        // Without QUERY PLAN it shows addresses of the process.
+        // A plain EXPLAIN would reveal memory addresses.
         case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
         default: throw authorizer.refusalOfKind
         }
@@ -221,8 +222,8 @@ final class VisibleSchema {
         return prepared
     }
 
-    /// A connection compiles a text as it is written where `NewerCalls` has made one of it that fails. Here that may be for want of a
-    /// table or a right, and then the real database would run the text that has failed.
+    /// Requires that the rewritten text was the one compiled. A connection falls back to the original text if the rewritten one fails. Here
+    /// it may have failed for lack of a table or a right, and the real database would then run it unchecked.
     private static func demandFitted(_ sql: String, compiled: [UInt8]) throws(StoreError) {
         guard DateCalls.mayBe(in: sql), let fitted = try NewerCalls.fit(Array(sql.utf8)), !fitted.text.starts(with: compiled) else {
             return
@@ -232,9 +233,9 @@ final class VisibleSchema {
                 + "the token's rights cannot be checked: give it plain arguments, and nest less", sql: sql)
     }
 
-    /// Looks at what the compiled program opens, for what the authorizer is not told. Throws for a table that may not be read.
+    /// Inspects the tables that the compiled program opens, to catch what the authorizer is not told. Throws for an unreadable table.
     ///
-    /// - Parameter mentions: folded text in which each name stands that the program uses. It does not name virtual tables itself.
+    /// - Parameter mentions: case-folded text that contains every name the program uses. The program itself does not name virtual tables.
     private func readsSchema(_ text: String, mentions: [UInt8], _ sql: String) throws(StoreError) -> Bool {
         func isMentioned(_ name: String) -> Bool { memmem(mentions, mentions.count, name, name.utf8.count) != nil }
         let (hasPragma, hidden) = (isMentioned("pragma_"), hiddenFunctions.first(where: isMentioned))
@@ -264,7 +265,8 @@ final class VisibleSchema {
         return readsSchema
     }
 
-    /// A table that the token's rights name is simply not there; of any other it is not said whether it is.
+    /// A missing table that the token's rights name is reported as missing. For any other table, the error does not reveal whether it
+    /// exists.
     private func explained(_ error: StoreError, _ sql: String) -> StoreError {
         let prefix = "no such table: "
         guard case .sqlite(_, let message, _) = error, message.utf8.starts(with: prefix.utf8) else { return error }

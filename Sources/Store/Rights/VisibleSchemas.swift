@@ -28,7 +28,7 @@ struct VisibleSchemas {
             schema = known[known.count - 1]
             schema.adopt(rights)
         } else {
-            // It stays with the connection, and is no statement's memory.
+            // It belongs to the connection, so it is not charged to the current statement.
             schema = try QueryMemory.forPages {
                 Result { () throws(StoreError) in try VisibleSchema(rights, for: purpose, of: real) }
             }.get()
@@ -39,7 +39,7 @@ struct VisibleSchemas {
         return schema
     }
 
-    /// Evicts a random entry. Evicting the oldest would miss on every request once tokens that ask in turn need one entry too many.
+    /// Evicts a random entry. LRU would miss on every request once tokens that alternate need one entry more than fits.
     private mutating func evict() {
         seed = seed &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         settledBytes -= known.remove(at: Int(seed >> 33) % (known.count - 1)).bytes

@@ -1,16 +1,18 @@
 import CSQLite
 import PatinaCore
 
-/// Who wrote how many rows of which table, written with each local version in one commit. It has no values, and belongs to this node alone.
+/// The audit log `__patina_writes`: which token changed how many rows of which table.
+///
+/// Entries are committed together with each local version. They contain no values and are not replicated.
 struct WriteLog {
     static let table = "__patina_writes"
-    /// Entries of about 50 bytes and two names. Beyond it the oldest go before their time.
+    /// The maximum number of entries, each about 50 bytes plus two names. Beyond it the oldest are removed early.
     static let entryLimit: Int64 = 10_000_000
-    /// After so many entries twice as many of the oldest are looked at, so that what has become too much shrinks.
+    /// After this many entries, twice as many of the oldest are considered for removal, so that an oversized log shrinks.
     static let pruningInterval: Int64 = 64
 
     struct Counts {
-        /// Its place in the catalog.
+        /// The table's index in the catalog.
         let table: Int
         var inserted = 0
         var updated = 0
@@ -40,7 +42,7 @@ struct WriteLog {
         if try exists(connection) { try connection.execute("DELETE FROM \(table)") }
     }
 
-    /// What statements did and was not taken back, by table, in the order in which they came to them.
+    /// The changes that were not rolled back, by table, in the order in which the tables were first changed.
     static func counts(of events: [CaptureBuffer.Event]) -> [Counts] {
         var (all, place, next): ([Counts], Int, Int) = ([], 0, 0)
         while next < events.count {
@@ -88,7 +90,7 @@ struct WriteLog {
         try statement.bind(2, entryLimit)
     }
 
-    /// Whether one of the `count` oldest entries has to go.
+    /// Whether one of the `count` oldest entries is due for removal.
     func needsPruning(among count: Int, now: Int64) throws(StoreError) -> Bool {
         let oldest = try connection.statement(
             "SELECT 1 FROM (SELECT id, at FROM __patina_writes ORDER BY id LIMIT ?3) WHERE \(Self.isDue) LIMIT 1")

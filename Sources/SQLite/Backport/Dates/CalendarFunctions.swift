@@ -1,17 +1,19 @@
 import CSQLite
 
-/// `timediff`, and what `NewerCalls` needs for modifiers.
+/// Implements `timediff`, and the helper functions that `SQLRewriter` uses for newer date modifiers.
+///
+/// `timediff` and `partFunction` are needed before SQLite 3.43, `floorFunction` before 3.46. Stored schemas may still call the helpers.
 enum CalendarFunctions {
-    /// Adds so many months to a time as `strftime('%Y-%m-%d %H:%M:%f')` writes it, and stays within the month. Gives a Julian day.
+    /// Adds months to a time in the format `%Y-%m-%d %H:%M:%f`, clamps the day to the month, and returns a Julian day.
     static let floorFunction = "patina_date_floor"
-    /// Gives the months (0), the days (1) or the time (2) of what `timediff` says, as a modifier.
+    /// Returns the months (0), days (1) or time (2) of a `timediff` result as a date modifier.
     static let partFunction = "patina_date_part"
 
     private static let day: Int64 = 86_400_000
     /// Milliseconds from the start of Julian days to 1970, and to the end of the year 9999.
     private static let (epoch, end): (Int64, Int64) = (210_866_760_000_000, 464_269_060_800_000)
 
-    /// A time by the Gregorian calendar. Its day may lie behind the end of its month.
+    /// A time in the Gregorian calendar. The day may be past the end of the month.
     private struct CalendarTime {
         /// Since January of the year 0.
         var month: Int64
@@ -22,7 +24,7 @@ enum CalendarFunctions {
 
         /// Days from 1970 to the first of a month.
         static func start(of month: Int64) -> Int64 {
-            // Years that begin in March end with their leap day. Those before 0 are moved by whole cycles of 400.
+            // A year that starts in March ends with its leap day. Negative years are shifted by whole 400-year cycles.
             let months = month - 2 + 12 * 40_000
             let (years, rest) = (months / 12, months % 12)
             return years * 365 + years / 4 - years / 100 + years / 400 + (153 * rest + 2) / 5 - 100 * 146_097 - 719_468
@@ -30,7 +32,7 @@ enum CalendarFunctions {
 
         init(month: Int64, day: Int64, clock: Int64) { (self.month, self.day, self.clock) = (month, day, clock) }
 
-        /// - Parameter instant: milliseconds of Julian days, not negative.
+        /// - Parameter instant: a non-negative Julian day, in milliseconds.
         init(_ instant: Int64) {
             let half = CalendarFunctions.day / 2
             let days = (instant + half) / CalendarFunctions.day - (epoch + half) / CalendarFunctions.day
@@ -42,7 +44,7 @@ enum CalendarFunctions {
         var instant: Int64 { epoch + (Self.start(of: month) + day - 1) * CalendarFunctions.day + clock }
     }
 
-    /// What has to be added to the second time to come to the first: `+0001-02-03 04:05:06.789`.
+    /// `timediff`: the amount to add to the second time to reach the first, such as `+0001-02-03 04:05:06.789`.
     static func difference(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
         guard let target = try instant(arguments[0], call), let origin = try instant(arguments[1], call) else { return }
         let step: Int64 = target >= origin ? 1 : -1
@@ -54,18 +56,18 @@ enum CalendarFunctions {
         func digits(_ number: Int64, _ count: Int) -> String {
             String(repeating: "0", count: max(0, count - "\(number)".count)) + "\(number)"
         }
-        // SQLite shows the rest as a day of January, also when it has 31 days.
+        // SQLite formats the remainder as a day of January, even when it is 31 days long.
         let date = "\(digits(months / 12, 4))-\(digits(months % 12, 2))-\(digits(rest / day % 31, 2))"
         let clock = [rest / 3_600_000 % 24, rest / 60_000 % 60, rest / 1_000 % 60].map { digits($0, 2) }.joined(separator: ":")
         sqlite3_result_text(call, "\(step > 0 ? "+" : "-")\(date) \(clock).\(digits(rest % 1_000, 3))", -1, patina_sqlite3_transient())
     }
 
-    /// Nil for what is no time.
+    /// Returns nil if the value is not a valid time.
     private static func instant(_ value: OpaquePointer?, _ call: OpaquePointer?) throws(CallFailure) -> Int64? {
         var days = sqlite3_value_double(value)
         if sqlite3_value_type(value) != SQLITE_FLOAT, sqlite3_value_type(value) != SQLITE_INTEGER {
             guard let text = try UnsafeRawBufferPointer.text(of: value) else { return nil }
-            // `NewerCalls` has SQLite read the clock, wherever that is allowed.
+            // Where the clock may be read, `SQLRewriter` has already made SQLite read it.
             if text.count < 10, case let word = folded(String(decoding: text, as: UTF8.self)),
                 word == "now" || DateModifiers.isFraction(word)
             {

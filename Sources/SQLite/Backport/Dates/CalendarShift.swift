@@ -1,10 +1,12 @@
-/// A modifier of SQLite's date functions that moves by whole months: `+2 months`, `-1 year`, and `+0001-02-03 04:05` of SQLite 3.43.
+/// A parsed date modifier that shifts by whole months: `+2 months`, `-1 year`, or SQLite 3.43's `+0001-02-03 04:05`.
+///
+/// Needed to rewrite such modifiers before SQLite 3.46.
 struct CalendarShift {
     let months: Int
-    /// The modifiers for the days and the time of the last form, as every SQLite knows them.
+    /// For the last form: the days and the time, as modifiers that every SQLite version supports.
     private(set) var rest: [String] = []
 
-    /// - Parameter modifier: in small letters.
+    /// - Parameter modifier: in lower case.
     init?(_ modifier: String) {
         let words = modifier.utf8.split(maxSplits: 1, omittingEmptySubsequences: false) { $0 == 32 || (9...13).contains($0) }
             .map { String(decoding: $0, as: UTF8.self) }
@@ -38,7 +40,7 @@ struct CalendarShift {
         return zip(fields, [24, 59, 59]).allSatisfy { Int(String(decoding: $0, as: UTF8.self)) ?? .max <= $1 }
     }
 
-    /// True when `floor` has nothing left to do behind this modifier, once one that moves by months has stayed within its month.
+    /// True if a `floor` after this modifier has no further effect, given that month shifts have been clamped already.
     static func settlesDay(_ modifier: String) -> Bool {
         modifier == "ceiling" || CalendarShift(modifier) != nil
             || ["second", "minute", "hour", "day"].contains { unit in

@@ -1,24 +1,25 @@
 import CSQLite
 
-/// The calls of SQLite's date functions in a text, written so that this SQLite understands them.
+/// Rewrites the calls of date functions in SQL text so that the installed SQLite supports their modifiers and formats.
 ///
-/// SQLite answers NULL where it does not know a modifier, without a word, and before 3.42 it did not know `subsec`. Its functions have to
-/// stay: SQLite lets only its own tell whether an index or a generated column asks for the present time. So the text is changed: `subsec`
-/// becomes a format, and what is not written out passes through functions that know the modifiers and the formats.
+/// SQLite silently returns NULL for an unknown modifier, and `subsec` is unknown before 3.42. The functions cannot be replaced, because
+/// only the built-in ones detect when an index or a generated column reads the current time. So the text is changed: `subsec` becomes a
+/// format, and non-literal arguments are wrapped in functions that validate them.
+///
+/// The translation can go once SQLite 3.46 is the minimum. The error for an unknown modifier applies to every version.
 package struct DateCalls {
-    /// Says whether a modifier is one, and gives it back, or one that does nothing in the place of a `subsec` that SQLite does not know.
-    /// With a second argument `resultFunction` hears of that.
+    /// Validates a modifier and returns it. An unsupported `subsec` becomes a no-op; with a second argument it is also reported to
+    /// `resultFunction`.
     static let modifierFunction = "patina_date_modifier"
-    /// Gives a format of `strftime` back, written by parts that this SQLite has, or says which one it lacks.
+    /// Returns a `strftime` format using only specifiers that this SQLite supports, or fails with the missing one.
     static let formatFunction = "patina_date_format"
-    /// Takes the fractions away from its second argument unless they were asked for, or its first one is 1.
+    /// Strips fractional seconds from its second argument, unless a modifier requested them or the first argument is 1.
     static let resultFunction = "patina_date_result"
 
     /// The text to compile.
     package private(set) var text: [UInt8] = []
     package private(set) var changes: [RewrittenCall] = []
 
-    /// A part of the text, and what stands there in the client's: columns without a name are called by it.
     private struct Argument {
         var range: Range<Int>
         /// Nil when it is more than one token.
@@ -29,7 +30,7 @@ package struct DateCalls {
         var function: String
         var name: Range<Int>
         var arguments: [Argument] = []
-        /// What the argument at hand consists of so far.
+        /// The first and last tokens of the current argument so far.
         var first: SQLScanner.Token?
         var last: SQLScanner.Token?
 
@@ -48,7 +49,7 @@ package struct DateCalls {
     private struct Edit {
         var range: Range<Int>
         var text: String
-        /// Where several begin at one place: what ends something, the inner one first, then what begins something, the outer one first.
+        /// Orders edits at the same offset: closing text first (innermost first), then opening text (outermost first).
         var order: Int
     }
 
@@ -60,11 +61,11 @@ package struct DateCalls {
     private let modifiers: DateModifiers
     private var edits: [Edit] = []
 
-    /// Nil when the text is good as it is. Throws for a modifier that nobody knows.
+    /// Returns nil if the text needs no change. Throws for an invalid modifier.
     ///
     /// - Parameters:
-    ///   - isSchema: for a CREATE TABLE or CREATE INDEX, of which only what is missing is changed, and only what is written out is judged.
-    ///   - version: SQLite's, as it numbers them.
+    ///   - isSchema: true for CREATE TABLE and CREATE INDEX, where only unsupported literals are rewritten or checked.
+    ///   - version: SQLite's version number.
     package init?(_ sql: [UInt8], isSchema: Bool = false, version: Int32 = sqlite3_libversion_number()) throws(StoreError) {
         guard sql.withUnsafeBytes({ Self.mayCall($0) }) else { return nil }
         source = sql
@@ -75,12 +76,12 @@ package struct DateCalls {
         if changes.isEmpty { return nil }
     }
 
-    /// False for nearly all texts, at the price of a look at their parentheses.
+    /// A cheap filter that examines only parentheses and is false for nearly all statements.
     package static func mayBe(in sql: String) -> Bool {
         sql.utf8.withContiguousStorageIfAvailable { mayCall(UnsafeRawBufferPointer($0)) } ?? true
     }
 
-    /// Looks for a parenthesis behind a comment, or behind the end of such a name or one of `NewerCalls`, in quotes or not.
+    /// Searches for a parenthesis after a comment, or after the last letters of a rewritable function name, quoted or not.
     static func mayCall(_ text: UnsafeRawBufferPointer) -> Bool {
         for place in text.indices where text[place] == UInt8(ascii: "(") {
             var end = place
@@ -100,7 +101,7 @@ package struct DateCalls {
 
     private mutating func change() throws(StoreError) {
         var scanner = scanner
-        // Nil for parentheses that are no call of these.
+        // Nil for a parenthesis that is not a call of a date function.
         var open: [Call?] = []
         var calls = 0
         var outermost = 0
@@ -143,7 +144,7 @@ package struct DateCalls {
         return Call(function: function, name: name.range)
     }
 
-    /// True when a name and a parenthesis behind this word are a table with its columns. Behind the ON of a join they are a call.
+    /// True if `name(` after this keyword is a table with a column list. After the ON of a join it is a call.
     static func namesTable(_ word: String, isSchema: Bool) -> Bool {
         ["INTO", ".", "TABLE", "EXISTS", "REFERENCES"].contains(word) || (isSchema && word == "ON")
     }
@@ -180,7 +181,7 @@ package struct DateCalls {
                 if try check(argument, mayShow) { isOpen = true }
             }
         }
-        // Whether the result has fractions is known when the statement runs.
+        // Only at run time is it known whether the result has fractional seconds.
         let (prefix, suffix) = isOpen && mayShow ? ("\(Self.resultFunction)(\(showsFractions ? 1 : 0), ", ")") : ("", "")
         guard showsFractions || !prefix.isEmpty else { return }
         switch call.function {
@@ -197,7 +198,7 @@ package struct DateCalls {
         }
     }
 
-    /// Of the formats only the seconds since 1970 have fractions.
+    /// `subsec` affects only the specifier `%s`.
     private mutating func showFractions(_ format: Argument?, _ call: Call, end: Int) throws(StoreError) {
         guard let format, let token = format.token, token.kind == .string else { return }
         let written = scanner.name(of: token)
@@ -212,11 +213,11 @@ package struct DateCalls {
         insert(" - 2440587.5) * 86400.0)", at: end)
     }
 
-    /// Writes the parts of a format that this SQLite lacks by those that it has.
+    /// Replaces unsupported format specifiers with equivalent supported ones.
     private mutating func check(format: Argument) throws(StoreError) {
         if let token = format.token, token.kind == .word, scanner.text(of: token) == "NULL" { return }
         guard let token = format.token, token.kind == .string else {
-            // What is in double quotes may be a column. It is looked at when the statement runs; SQLite takes our function in no schema.
+            // A non-literal, which includes double-quoted text, is checked at run time. SQLite does not allow that function in a schema.
             if isSchema { return }
             insert("\(Self.formatFunction)(", at: format.range.lowerBound, opens: true)
             return insert(")", at: format.range.upperBound)
@@ -228,7 +229,7 @@ package struct DateCalls {
         }
     }
 
-    /// True for what is no literal: it is looked at when the statement runs.
+    /// Checks a modifier. Returns true for a non-literal, which is checked at run time.
     private mutating func check(_ argument: Argument, _ mayShow: Bool) throws(StoreError) -> Bool {
         if let token = argument.token {
             if token.kind == .string {
@@ -238,7 +239,7 @@ package struct DateCalls {
             }
             if token.kind == .word, scanner.text(of: token) == "NULL" { return false }
         }
-        // SQLite takes our function in no schema.
+        // SQLite does not allow the checking function in a schema.
         if isSchema { return false }
         insert("\(Self.modifierFunction)(", at: argument.range.lowerBound, opens: true)
         insert(mayShow ? ", 1)" : ")", at: argument.range.upperBound)
@@ -257,7 +258,7 @@ package struct DateCalls {
         edits.append(Edit(range: range, text: text, order: Int.max))
     }
 
-    /// Writes an outermost call with the edits of all calls within.
+    /// Outputs an outermost call with the edits of all nested calls.
     private mutating func finish(_ range: Range<Int>, _ copied: inout Int) {
         if edits.isEmpty { return }
         text += source[copied..<range.lowerBound]
@@ -272,9 +273,9 @@ package struct DateCalls {
         copied = range.upperBound
         edits.removeAll(keepingCapacity: true)
         let old = String(decoding: source[range], as: UTF8.self)
-        // A long INSERT has the same in each row.
+        // A multi-row INSERT repeats the same call in each row.
         let isKnown = changes.last?.old == old
-        // Tells it from an equal call that the client wrote.
+        // A marker comment distinguishes the rewrite from an identical call that the client wrote.
         if !isSchema, let behind = text[start...].firstIndex(of: UInt8(ascii: "(")) {
             text.insert(contentsOf: Array("/*\(isKnown ? changes.count - 1 : changes.count)*/".utf8), at: behind + 1)
         }
@@ -282,7 +283,7 @@ package struct DateCalls {
     }
 }
 
-/// What the date functions of a SQLite take behind the time.
+/// The date modifiers that a given SQLite version supports.
 struct DateModifiers {
     let version: Int32
 
@@ -303,7 +304,7 @@ struct DateModifiers {
             + "there are '+1 day', 'start of month', 'weekday 0', 'unixepoch', 'subsec' and others"
     }
 
-    /// Whether this is a modifier, of whatever effect.
+    /// Whether this SQLite version accepts the modifier.
     func know(_ modifier: String) -> Bool {
         let text = folded(modifier)
         switch text {

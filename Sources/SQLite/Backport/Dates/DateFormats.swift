@@ -1,15 +1,17 @@
-/// What a format of `strftime` is made of. SQLite answers NULL where it does not know a part, without a word, and got some of them late.
+/// Validates `strftime` formats and translates newer specifiers. SQLite silently returns NULL for a specifier that it lacks.
+///
+/// The translation is needed before SQLite 3.44. The validation applies to every version.
 enum DateFormats {
-    /// What each SQLite knows that we run with.
+    /// The specifiers of every supported SQLite version.
     static let always = "%d %f %H %j %J %m %M %s %S %w %W %Y %%"
 
-    /// Bytes that a format may have. Nothing interrupts SQLite while it writes one.
+    /// The maximum length of a format in bytes. SQLite cannot be interrupted while it expands one.
     static let longest = 100_000
 
     enum Fitting: Equatable {
-        /// Written by parts that this SQLite has.
+        /// An equivalent format that this SQLite supports.
         case format(String)
-        /// Why there is none.
+        /// The reason why there is no equivalent.
         case refused(String)
     }
 
@@ -36,9 +38,7 @@ enum DateFormats {
         return .format(text + String(rest))
     }
 
-    /// A part as this SQLite knows it; nil when it has none that means the same.
-    ///
-    /// - Parameter version: SQLite's, as it numbers them.
+    /// The specifier, or its equivalent in this SQLite version; nil if there is none.
     static func part(_ letter: Character, _ version: Int32) -> String? {
         let part = "%\(letter)"
         if letter != " ", always.contains(part) { return part }

@@ -1,12 +1,14 @@
 import CSQLite
 
-/// What `DateCalls` writes into the texts of clients.
+/// Implements the SQL functions that `DateRewriter` inserts to check modifiers and formats at run time.
+///
+/// The handling of `subsec` is needed before SQLite 3.42, and that of `ceiling` before 3.46.
 final class DateFunctions {
-    /// A modifier of the call at hand was `subsec`.
+    /// A modifier of the current call was `subsec`.
     private var showsFractions = false
     private let modifiers = DateModifiers()
 
-    /// Bytes of a modifier that is a parameter or a column. `QueryMemory` does not count the copies that reading it takes.
+    /// The maximum length of a non-literal modifier. `QueryMemory` does not count the copies made while parsing it.
     private static let longestModifier = 1_000
 
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>
@@ -14,7 +16,7 @@ final class DateFunctions {
 
     static func install(on connection: Connection) throws(StoreError) {
         let functions = DateFunctions()
-        // What tells or is told something must run each time, and in order.
+        // The functions that share `showsFractions` are not marked deterministic, so that SQLite runs them every time and in order.
         try functions.add(DateCalls.modifierFunction, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, to: connection) { call, _, arguments in
             DateFunctions.of(call)?.modifier(call, arguments, mayShow: false)
         }
@@ -30,7 +32,7 @@ final class DateFunctions {
     }
 
     private func add(_ name: String, _ count: Int32, _ flags: Int32, to connection: Connection, _ body: Function) throws(StoreError) {
-        // SQLite lets go of them, also when this fails.
+        // SQLite releases the context even if registration fails.
         let context = Unmanaged.passRetained(self).toOpaque()
         let code = sqlite3_create_function_v2(connection.handle, name, count, flags, context, body, nil, nil) { functions in
             if let functions { Unmanaged<DateFunctions>.fromOpaque(functions).release() }
@@ -54,7 +56,7 @@ final class DateFunctions {
             return sqlite3_result_text(call, "+0 days", -1, patina_sqlite3_transient())
         }
         guard modifiers.know(modifier) else {
-            // It is what SQLite does by itself.
+            // `ceiling` is SQLite's default behaviour.
             if folded(modifier) == "ceiling" { return sqlite3_result_text(call, "+0 days", -1, patina_sqlite3_transient()) }
             return sqlite3_result_error(call, modifiers.unknown(modifier), -1)
         }

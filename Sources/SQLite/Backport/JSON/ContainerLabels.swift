@@ -1,14 +1,16 @@
 import CSQLite
 import Glibc
 
-/// An older SQLite takes `{[1,"a"]:2}` for JSON, and then reads past the nodes that it has parsed. That crashes the process, or
-/// returns memory of other statements, so such a text is refused before SQLite sees it.
+/// Detects JSON text that uses an array or object as an object key, such as `{[1,"a"]:2}`.
+///
+/// SQLite before 3.45 accepts such text and then reads past its parsed nodes. That crashes the process or returns memory of other
+/// statements, so the text is rejected before SQLite sees it.
 enum ContainerLabels {
-    /// True when an array or an object stands before a colon, which is so in no JSON.
+    /// True if an array or object precedes a colon, which never happens in valid JSON.
     static func occur(in text: UnsafeRawBufferPointer) -> Bool {
         guard let start = text.baseAddress else { return false }
         var place = 0
-        // Nearly every colon follows a quote, and then it does not matter where strings begin and end.
+        // Nearly every colon follows a quote, so string boundaries rarely have to be tracked.
         while place < text.count, let colon = memchr(start + place, Int32(UInt8(ascii: ":")), text.count - place) {
             place = UnsafeRawPointer(colon) - start
             var before = place - 1
@@ -19,7 +21,7 @@ enum ContainerLabels {
         return false
     }
 
-    /// The same of an argument. A blob is read as text, as SQLite's functions read it.
+    /// The same check for a function argument. A blob is read as text, as SQLite's functions do.
     static func occur(in value: OpaquePointer?) -> Bool {
         let type = sqlite3_value_type(value)
         guard type == SQLITE_TEXT || type == SQLITE_BLOB, let start = sqlite3_value_blob(value) else { return false }
@@ -29,7 +31,7 @@ enum ContainerLabels {
     private static func occurOutsideStrings(_ text: UnsafeRawBufferPointer) -> Bool {
         var (isInString, isEscaped, followsEnd) = (false, false, false)
         for byte in text {
-            // SQLite reads no further.
+            // SQLite stops reading at a NUL.
             if byte == 0 { break }
             if isInString {
                 isInString = isEscaped || !byte.equals("\"")

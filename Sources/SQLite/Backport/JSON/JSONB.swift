@@ -1,12 +1,14 @@
 import CSQLite
 
-/// SQLite's binary form of JSON (sqlite.org/jsonb.html): each element is a header with its kind and size, and so many bytes.
+/// Reads and validates JSONB, SQLite's binary JSON (sqlite.org/jsonb.html). An element is a header with its kind and size, then a payload.
+///
+/// SQLite has JSONB from 3.45 on. `UnsafeJSON` uses the element reader until 3.53.4.
 enum JSONB {
     enum Kind: UInt8 {
         case null, yes, no
-        /// Numbers are kept as they were written, by the rules of JSON or of JSON5.
+        /// Numbers keep their source text, in JSON or JSON5 syntax.
         case integer, integer5, real, real5
-        /// Without escapes; with those of JSON; with those of JSON5; with characters that JSON would escape.
+        /// Text without escapes, with JSON escapes, with JSON5 escapes, and with characters that still need escaping.
         case text, escapedText, text5, rawText
         case array, object
 
@@ -18,10 +20,10 @@ enum JSONB {
         var payload: Range<Int>
     }
 
-    /// Containers within each other, as in SQLite.
+    /// The maximum nesting depth, as in SQLite.
     static let depthLimit = 1_000
 
-    /// The element that begins at a place; nil when there is none that ends up to `end`.
+    /// The element that starts at an offset; nil if it is invalid or extends past `end`.
     static func element(_ bytes: UnsafeRawBufferPointer, at place: Int, end: Int) -> Element? {
         guard place < end, let kind = Kind(rawValue: bytes[place] & 15) else { return nil }
         var size = UInt64(bytes[place] >> 4)
@@ -34,7 +36,7 @@ enum JSONB {
         return size <= UInt64(end - start) ? Element(kind: kind, payload: start..<start + Int(size)) : nil
     }
 
-    /// Writes the shortest header in the place of a part.
+    /// Replaces a byte range with the shortest header for this size.
     static func putHeader(_ kind: Kind, size: Int, at part: Range<Int>, in output: inout SQLBytes) throws(CallFailure) {
         let (code, following) = size <= 11 ? (size, 0) : size <= 0xFF ? (12, 1) : size <= 0xFFFF ? (13, 2) : (14, 4)
         let header = try output.replace(part, byRoomFor: 1 + following).assumingMemoryBound(to: UInt8.self)
@@ -42,7 +44,7 @@ enum JSONB {
         for place in 0..<following { header[following - place] = UInt8(truncatingIfNeeded: size >> (8 * place)) }
     }
 
-    /// The bytes of a value that SQLite takes for JSONB; nil for all others, such as JSON text in a blob.
+    /// The bytes of a value that SQLite treats as JSONB; nil for anything else, such as JSON text in a blob.
     static func bytes(of value: OpaquePointer?) -> UnsafeRawBufferPointer? {
         guard sqlite3_value_type(value) == SQLITE_BLOB, let start = sqlite3_value_blob(value) else { return nil }
         let bytes = UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(value)))
@@ -55,7 +57,7 @@ enum JSONB {
 
     // MARK: Faults
 
-    /// Where the first thing is that the format does not allow, from 0; nil when there is none.
+    /// The zero-based offset of the first format error; nil if there is none.
     static func fault(in bytes: UnsafeRawBufferPointer) -> Int? {
         element(bytes, at: 0, end: bytes.count).map { fault(in: bytes, $0, at: 0, depth: 1) } ?? 0
     }
@@ -93,7 +95,7 @@ enum JSONB {
         }
     }
 
-    /// -1 where the number as a whole is at fault.
+    /// Returns -1 if the number as a whole is invalid.
     private static func fault(inReal text: UnsafeRawBufferPointer, from first: Int, isStrict: Bool) -> Int? {
         var (place, hasPoint, hasExponent) = (first, false, false)
         if text[first].equals(".") {
@@ -132,7 +134,7 @@ enum JSONB {
         return nil
     }
 
-    /// The escape whose backslash is at a place; nil when it is none.
+    /// Parses the escape sequence whose backslash is at this offset; nil if it is invalid.
     static func escape(_ text: UnsafeRawBufferPointer, at place: Int) -> (length: Int, isOfJSON5: Bool)? {
         switch Unicode.Scalar(text[padded: place + 1]) {
         case "\"", "\\", "/", "b", "f", "n", "r", "t": (2, false)
@@ -141,7 +143,7 @@ enum JSONB {
         case "0": text[padded: place + 2].isDecimalDigit ? nil : (2, true)
         case "x": text.hexadecimal(at: place + 2, digits: 2) == nil ? nil : (4, true)
         case "\r": (text[padded: place + 2] == 10 ? 3 : 2, true)
-        // Before the separators of lines and paragraphs, U+2028 and U+2029.
+        // A line continuation with U+2028 or U+2029.
         case "\u{E2}": text[padded: place + 2] == 0x80 && text[padded: place + 3] | 1 == 0xA9 ? (4, true) : nil
         default: nil
         }

@@ -1,9 +1,9 @@
-/// Makes JSONB of JSON or JSON5: the bytes that SQLite makes of it.
+/// Encodes JSON or JSON5 text as JSONB, byte for byte as SQLite does. Needed before SQLite 3.45, and for `json_pretty` before 3.46.
 struct JSONBEncoder: ~Copyable {
     var output: SQLBytes
-    /// The text has something that only JSON5 allows.
+    /// The text uses syntax that only JSON5 allows.
     private(set) var isJSON5 = false
-    /// Where the text went wrong, from 0. When something follows its end, that is the last punctuation met on the way, as in SQLite.
+    /// The zero-based offset of the syntax error. For trailing content it is the last punctuation seen, as in SQLite.
     private(set) var faultPlace = 0
 
     private let text: UnsafeRawBufferPointer
@@ -12,18 +12,18 @@ struct JSONBEncoder: ~Copyable {
 
     private enum Found: Equatable {
         case element
-        /// One of `]`, `}`, `,` and `:`, which is passed, or zero at the end.
+        /// A consumed `]`, `}`, `,` or `:`, or zero at the end of the text.
         case mark(UInt8)
         case fault
     }
 
-    /// - Parameter text: ends at its first zero.
+    /// - Parameter text: read up to its first NUL.
     init(_ text: UnsafeRawBufferPointer, into output: consuming SQLBytes) {
         self.text = text
         self.output = output
     }
 
-    /// False when the text is not JSON5 either.
+    /// Returns false if the text is neither JSON nor JSON5.
     mutating func encode() throws(CallFailure) -> Bool {
         guard try next() == .element else { return false }
         skipBlanks()
@@ -64,7 +64,7 @@ struct JSONBEncoder: ~Copyable {
     private mutating func container(_ kind: JSONB.Kind) throws(CallFailure) -> Found {
         guard depth < JSONB.depthLimit else { return fail(at: place) }
         let header = output.count
-        // It is about as large as the rest of the text at most, so that a large payload stays where it is written.
+        // The header is sized for the rest of the text, roughly an upper bound, so that a large payload need not be moved later.
         try JSONB.putHeader(kind, size: text.count - place, at: header..<header, in: &output)
         let start = output.count
         let closing = UInt8(ascii: kind == .array ? "]" : "}")
@@ -85,7 +85,7 @@ struct JSONBEncoder: ~Copyable {
         return .element
     }
 
-    /// Passes the comma or the end behind an element.
+    /// Consumes the comma or closing bracket after an element.
     private mutating func separator(or closing: UInt8) throws(CallFailure) -> UInt8? {
         skipPlainBlanks()
         let (before, byte) = (place, text[padded: place])
@@ -193,7 +193,7 @@ struct JSONBEncoder: ~Copyable {
     private mutating func number() throws(CallFailure) -> Found {
         let hasSign = text[place].equals("-") || text[place].equals("+")
         let first = place + (hasSign ? 1 : 0)
-        // A plus is not kept.
+        // A leading plus sign is dropped.
         let start = text[place].equals("+") ? first : place
         if start > place { isJSON5 = true }
         if has("inf", at: first, inAnyCase: true) {
@@ -243,7 +243,7 @@ struct JSONBEncoder: ~Copyable {
         while case let length = blank(at: place), length > 0 { (place, isJSON5) = (place + length, true) }
     }
 
-    /// Bytes of the blank or comment of JSON5 at a place; 0 when there is none.
+    /// The length of the JSON5 white space or comment at an offset; 0 if there is none.
     private func blank(at start: Int) -> Int {
         switch (text[padded: start], text[padded: start + 1], text[padded: start + 2]) {
         case (9...13, _, _), (32, _, _): return 1

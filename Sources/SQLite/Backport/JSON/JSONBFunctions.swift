@@ -1,12 +1,14 @@
 import CSQLite
 
-/// What SQLite got with JSONB, for one that knows JSON as text only: JSONB is written as text, SQLite's own function does the work, and
-/// for those that are called `jsonb_…` its answer is encoded.
+/// Emulates the JSONB functions on a SQLite that only handles JSON text. JSONB arguments are converted to text, the built-in function does
+/// the work, and the result of a `jsonb_…` function is encoded again.
+///
+/// The emulation is needed before SQLite 3.45, and `json_pretty` before 3.46. `JSONDepthGuards` uses `passOn` until 3.53.4.
 enum JSONBFunctions {
-    /// What SQLite calls JSON.
+    /// The subtype with which SQLite marks JSON values.
     static let subtype: UInt32 = 74
 
-    /// A function of SQLite's that takes JSON.
+    /// A built-in function that takes JSON.
     enum Function: String, CaseIterable {
         case json
         case array = "json_array"
@@ -30,10 +32,10 @@ enum JSONBFunctions {
         /// Whether it creates the containers that a path leads through.
         var createsPaths: Bool { self == .insert || self == .set }
 
-        /// Whether the argument is JSON, also when it is plain text.
+        /// Whether the argument is parsed as JSON even if it is plain text.
         func isDocument(_ place: Int) -> Bool { self == .patch || (place == 0 && self != .array && self != .object && self != .quote) }
 
-        /// Whether the argument becomes a part of JSON, as a string when it is plain text.
+        /// Whether the argument is embedded in the result, as a JSON string if it is plain text.
         func isValue(_ place: Int) -> Bool {
             self == .array || self == .quote || (self == .object && place % 2 == 1) || (isEdit && place > 0 && place % 2 == 0)
         }
@@ -41,14 +43,14 @@ enum JSONBFunctions {
 
     // MARK: Between the forms
 
-    /// The JSONB of text. Throws when it is none of JSON5.
+    /// Encodes text as JSONB. Throws if it is not valid JSON5.
     private static func encoded(_ text: UnsafeRawBufferPointer, _ call: OpaquePointer?) throws(CallFailure) -> JSONBEncoder {
         var encoder = JSONBEncoder(text, into: SQLBytes(for: call))
         guard try encoder.encode() else { throw .malformedJSON }
         return encoder
     }
 
-    /// Appends a document of any form as JSON. False for NULL.
+    /// Appends a JSON, JSON5 or JSONB document as JSON text. Returns false for NULL.
     private static func write(
         _ value: OpaquePointer?, indentation: UnsafeRawBufferPointer? = nil, hasPlainLabels: Bool = false, to output: inout SQLBytes,
         _ call: OpaquePointer?
@@ -60,7 +62,7 @@ enum JSONBFunctions {
         guard let text = try UnsafeRawBufferPointer.text(of: value) else { return false }
         let encoder = try encoded(text, call)
         try JSONBText(bytes: encoder.output.bytes, indentation: indentation, hasPlainLabels: hasPlainLabels).write(to: &output)
-        // Its bytes were read up to here.
+        // Keeps the encoder's buffer alive until here.
         _ = consume encoder
         return true
     }
@@ -73,7 +75,7 @@ enum JSONBFunctions {
         encoder.output.give(to: call, asText: false)
     }
 
-    /// JSONB as JSON, and every other value as it is.
+    /// Converts JSONB to JSON text and returns any other value unchanged.
     static func decode(_ call: OpaquePointer?, _ value: OpaquePointer?) throws(CallFailure) {
         if UnsafeJSON.refuses(value, call) { return }
         guard let bytes = JSONB.bytes(of: value) else { return sqlite3_result_value(call, value) }
@@ -97,7 +99,7 @@ enum JSONBFunctions {
 
     // MARK: Whether it is JSON
 
-    /// `json_valid` with flags: 1 is JSON, 2 JSON5, 4 what looks like JSONB, 8 what is JSONB all through.
+    /// `json_valid` with flags: 1 is JSON, 2 is JSON5, 4 is superficially valid JSONB, 8 is strictly valid JSONB.
     static func validate(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
         let flags = sqlite3_value_int64(arguments[1])
         guard (1...15).contains(flags) else { throw .message("FLAGS parameter to json_valid() must be between 1 and 15") }
@@ -128,7 +130,7 @@ enum JSONBFunctions {
         return true
     }
 
-    /// Answers a call without JSONB exactly as SQLite does: indexes and generated columns hold what it has answered before.
+    /// Evaluates a call without JSONB exactly as SQLite does, because indexes and generated columns hold its earlier results.
     static func passOn(_ call: OpaquePointer?, _ arguments: SQLArguments, to function: String) throws(CallFailure) {
         var terms: [String] = []
         for argument in arguments { terms.append(try isMarkedAsJSON(argument) ? "json(?)" : "?") }
@@ -141,12 +143,12 @@ enum JSONBFunctions {
         }
     }
 
-    /// Answers a call of one of SQLite's functions, whose arguments may be JSONB.
+    /// Evaluates a call of a built-in function whose arguments may be JSONB.
     ///
-    /// - Parameter encodes: for the function whose name begins with `jsonb`.
+    /// - Parameter encodes: true for the `jsonb_…` variant.
     static func answer(_ call: OpaquePointer?, _ arguments: SQLArguments, as function: Function, encodes: Bool) throws(CallFailure) {
         if function.createsPaths, UnsafeJSON.refusesPaths(of: arguments, call) { return }
-        // Paths lead into what earlier pairs have put there, which an older SQLite sees only in a call of its own.
+        // A path may refer to what an earlier pair inserted. An older SQLite sees that only if each pair is a separate call.
         var (rest, document) = (arguments[...], OpaquePointer?.none)
         defer { sqlite3_value_free(document) }
         while function.isEdit, rest.count > 3, rest.count % 2 == 1 {
@@ -166,7 +168,7 @@ enum JSONBFunctions {
         }
     }
 
-    /// - Parameter body: gets the result, which lasts as long.
+    /// - Parameter body: receives the result, which is valid only during the call.
     static func evaluate<Result>(
         _ function: Function, _ arguments: [OpaquePointer?], _ call: OpaquePointer?, _ body: (OpaquePointer?) throws(CallFailure) -> Result
     ) throws(CallFailure) -> Result {
@@ -184,7 +186,7 @@ enum JSONBFunctions {
                 if function == .arrow || function == .longArrow, place == 1, sqlite3_value_type(argument) == SQLITE_INTEGER,
                     case let index = sqlite3_value_int64(argument), index < 0
                 {
-                    // It counts from the end since 3.47.
+                    // A negative index counts from the end since SQLite 3.47.
                     for byte in "$[#\(max(index, -Int64(Int32.max)))]".utf8 { try text.append(byte: byte) }
                     try question.bind(place + 1, .text(text.bytes))
                     continue
@@ -210,7 +212,7 @@ enum JSONBFunctions {
         }
     }
 
-    /// A row of `jsonb_group_array`, or with a label one of `jsonb_group_object`.
+    /// The step function of `jsonb_group_array` and, with a label, of `jsonb_group_object`.
     static func gather(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
         var row = SQLBytes(for: call)
         if arguments.count == 2 {

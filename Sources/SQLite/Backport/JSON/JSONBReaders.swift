@@ -1,10 +1,10 @@
 import CSQLite
 
-/// Has the functions `json…` and the operators `->` and `->>` of an older SQLite read JSONB, and refuse `UnsafeJSON`.
+/// Wraps the `json…` functions and the operators `->` and `->>` so that they read JSONB and reject `UnsafeJSON`. Needed before SQLite 3.45.
 ///
-/// They are defined anew under their own names, so that no text changes: indexes on expressions are found, and a schema means the same to
-/// every SQLite. A call without JSONB goes straight on to SQLite's own code, which `patina_sqlite3_own_function` finds. Where that cannot
-/// be found, a `SideConnection` answers it as it is, and the two aggregates stay SQLite's.
+/// The wrappers use the built-in names, so no SQL text changes: expression indexes still match, and a schema means the same to every
+/// SQLite. A call without JSONB goes straight to SQLite's implementation, which `patina_sqlite3_own_function` finds. If the library hides
+/// it, a `SideConnection` evaluates the call unchanged, and the two aggregates are not wrapped.
 enum JSONBReaders {
     /// False for a SQLite that reads JSONB by itself.
     static let areNeeded = sqlite3_libversion_number() < 3_045_000
@@ -12,8 +12,8 @@ enum JSONBReaders {
     private typealias Function = JSONBFunctions.Function
     private typealias Body = NewerFunctions.Body
 
-    /// `json_patch` is `BoundedFunction`'s. SQLite gives a function one word to know itself by, and its own code needs that: so each has a
-    /// body with its place in this list.
+    /// `BoundedFunction` handles `json_patch`. SQLite's implementations need the user data pointer, so each wrapper is a separate closure
+    /// that carries its index in this list.
     private static let scalars: [(function: Function, count: Int32, body: Body)] = [
         (.extract, -1, { JSONBReaders.read(0, $0, $1, $2) }), (.arrow, 2, { JSONBReaders.read(1, $0, $1, $2) }),
         (.longArrow, 2, { JSONBReaders.read(2, $0, $1, $2) }), (.json, 1, { JSONBReaders.read(3, $0, $1, $2) }),
@@ -29,12 +29,12 @@ enum JSONBReaders {
         ("json_group_array", 1, { JSONBReaders.gather(16, $0, $1, $2) }), ("json_group_object", 2, { JSONBReaders.gather(17, $0, $1, $2) }),
     ]
 
-    /// SQLite's own, in the order of both lists; all zero where one is not found. They are the library's, and no connection's.
+    /// SQLite's implementations, in the order of both lists; zeroed where one is not found. They do not depend on a connection.
     nonisolated(unsafe) private static let own: UnsafeMutablePointer<patina_sqlite3_function> = {
         let wanted = scalars.map { ($0.function.rawValue, $0.count) } + aggregates.map { ($0.name, $0.count) }
         let found = UnsafeMutablePointer<patina_sqlite3_function>.allocate(capacity: wanted.count)
         found.initialize(repeating: patina_sqlite3_function(), count: wanted.count)
-        // Once for the process, so not within what a statement may take.
+        // This runs once per process, so it is not charged to the current statement.
         QueryMemory.forPages {
             guard let scratch = try? Connection.unguarded() else { return }
             defer { scratch.close() }
@@ -43,7 +43,7 @@ enum JSONBReaders {
         return found
     }()
 
-    /// True where calls without JSONB cost what they cost in SQLite alone.
+    /// True if calls without JSONB go directly to SQLite's implementations.
     static var areDirect: Bool { areNeeded && (0..<scalars.count + aggregates.count).allSatisfy { own[$0].call != nil } }
 
     /// False when there is no memory, or a statement is running.
@@ -74,7 +74,7 @@ enum JSONBReaders {
     @inline(__always)
     static func isJSONB(_ value: OpaquePointer?) -> Bool { sqlite3_value_type(value) == SQLITE_BLOB && JSONB.bytes(of: value) != nil }
 
-    /// For those whose first argument is a document, and the only one that can be JSONB.
+    /// For functions whose first argument is a document and the only one that can be JSONB.
     @inline(__always)
     private static func read(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
         if count > 0, UnsafeJSON.refuses(arguments?[0], call) { return }
@@ -111,7 +111,7 @@ enum JSONBReaders {
         }
     }
 
-    /// A row of an aggregate, whose value is the last argument.
+    /// The step function of an aggregate. The value is the last argument.
     private static func gather(_ place: Int, _ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments?) {
         guard let direct = own[place].call, let arguments else { return }
         let last = Int(count) - 1

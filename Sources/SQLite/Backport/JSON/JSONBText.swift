@@ -1,9 +1,9 @@
-/// Writes JSONB as JSON, whatever of JSON5 it was made of.
+/// Converts JSONB to standard JSON text, normalising any JSON5 syntax. Needed before SQLite 3.45, and for `json_pretty` before 3.46.
 struct JSONBText {
     let bytes: UnsafeRawBufferPointer
-    /// What each level is indented by; nil: without blanks.
+    /// The indentation of each level; nil for compact output.
     var indentation: UnsafeRawBufferPointer?
-    /// Labels have no escapes that they can do without: an older SQLite compares them with paths as they are written.
+    /// Removes unnecessary escapes from labels, because an older SQLite compares labels with paths byte by byte.
     var hasPlainLabels = false
 
     func write(to output: inout SQLBytes) throws(CallFailure) {
@@ -32,7 +32,7 @@ struct JSONBText {
         try output.append(byte: UInt8(ascii: isObject ? "}" : "]"))
     }
 
-    /// Takes the escapes out of the string at the end that JSON does not need.
+    /// Removes unnecessary escapes from the string at the end of the output.
     private static func unescape(from start: Int, in output: inout SQLBytes) throws(CallFailure) {
         var plain = SQLBytes(limit: output.count)
         let text = output.bytes
@@ -106,7 +106,7 @@ struct JSONBText {
         for byte in (isTooLarge ? "9.0e999" : String(number)).utf8 { try output.append(byte: byte) }
     }
 
-    /// - Parameter hasEscapes: a backslash begins one of JSON5, and does not stand for itself.
+    /// - Parameter hasEscapes: true if a backslash starts a JSON5 escape sequence.
     private static func write(text: UnsafeRawBufferPointer, hasEscapes: Bool, to output: inout SQLBytes) throws(CallFailure) {
         var place = 0
         while let found = text[place...].firstIndex(where: { $0 < 32 || $0.equals("\"") || $0.equals("\\") }) {
@@ -123,7 +123,7 @@ struct JSONBText {
                 case "x":
                     try output.append("\\u00")
                     try output.append(text[found + 2..<place])
-                // The end of a line that goes on is nothing.
+                // A line continuation produces no output.
                 default: if !escape.isOfJSON5 { try output.append(text[found..<place]) }
                 }
             case "\\": try output.append("\\\\")

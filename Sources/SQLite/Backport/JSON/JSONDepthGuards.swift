@@ -1,9 +1,9 @@
 import CSQLite
 
-/// Has the JSON functions of a SQLite that reads JSONB, but does not limit its depth, refuse `UnsafeJSON`.
+/// Makes the JSON functions reject `UnsafeJSON` on SQLite 3.45 to 3.53.3, which reads JSONB without limiting its depth.
 ///
-/// Like `JSONBReaders`, they check their arguments and then call SQLite's own code: directly, or on a `SideConnection` where the library
-/// hides it.
+/// Like `JSONBReaders`, the wrappers check their arguments and then call SQLite's implementation: directly, or through a `SideConnection`
+/// if the library hides it.
 enum JSONDepthGuards {
     private struct Function {
         let name: String
@@ -17,7 +17,7 @@ enum JSONDepthGuards {
     /// The first two limit the depth by themselves. `BoundedFunction` guards the others.
     private static let skipped: Set<String> = ["json_valid", "json_error_position", "json_patch", "jsonb_patch"]
 
-    /// The library is asked, so that no function is forgotten. Empty when that failed.
+    /// Read from the library so that no function is missed. Empty if that failed.
     nonisolated(unsafe) private static let functions: [Function] = QueryMemory.forPages { (try? list()) ?? [] }
 
     private static func list() throws(StoreError) -> [Function] {
@@ -47,7 +47,7 @@ enum JSONDepthGuards {
     private static func define(_ place: Int, on database: OpaquePointer) -> Int32 {
         let (function, own) = (functions[place], functions[place].own)
         if function.isAggregate, own.call == nil { return NewerFunctions.installGathering(function.name, on: database) }
-        // SQLite's code reads its options from the lower half of the user data, so the upper half is free for the place in the list.
+        // SQLite reads its options from the lower half of the user data, so the upper half can hold the index into the list.
         let data = UnsafeMutableRawPointer(bitPattern: place << 32 | Int(bitPattern: own.user_data))
         // The flags decide whether the planner may take a result from an index.
         let flags = NewerFunctions.jsonFlags & (own.call == nil ? ~0 : Int32(bitPattern: own.flags) | SQLITE_INNOCUOUS)

@@ -1,15 +1,15 @@
 import CSQLite
 
-/// Has `json_each` and `json_tree` of an older SQLite refuse `UnsafeJSON`, however a statement hands them their document.
+/// Makes `json_each` and `json_tree` reject `UnsafeJSON`, however the document reaches them. Needed before SQLite 3.53.4.
 ///
-/// They are registered anew as SQLite's own modules, but for the call that takes the document.
+/// The built-in modules are registered again, with a check in front of `xFilter`, which receives the document.
 enum JSONTables {
     private struct Table {
         let name: String
         let module: UnsafeMutablePointer<sqlite3_module>
     }
 
-    /// They are the library's, and no connection's. `filter` is one function for all.
+    /// The modules do not depend on a connection, and all share one `xFilter`.
     nonisolated(unsafe) private static let found: (tables: [Table], own: sqlite3_module) = QueryMemory.forPages {
         guard let scratch = try? Connection.unguarded() else { return ([], sqlite3_module()) }
         defer { scratch.close() }
@@ -35,8 +35,8 @@ enum JSONTables {
         found.tables.allSatisfy { sqlite3_create_module(database, $0.name, $0.module, nil) == SQLITE_OK }
     }
 
-    /// The interface has no call that gives a module. A statement's program names the table by its address, `vtab:55D0C0A8`, and a table's
-    /// first field is its module.
+    /// Finds a built-in module, for which SQLite has no API. EXPLAIN prints the address of the virtual table (`vtab:55D0C0A8`), and the
+    /// first field there points to the module.
     private static func module(of name: String, _ database: OpaquePointer) -> sqlite3_module? {
         var statement: OpaquePointer?
         defer { sqlite3_finalize(statement) }
@@ -46,7 +46,7 @@ enum JSONTables {
                 let address = UInt(operand.dropFirst(5), radix: 16),
                 let own = UnsafePointer<sqlite3_vtab>(bitPattern: address)?.pointee.pModule
             else { continue }
-            // The headers may be of a SQLite whose modules have more fields: these have those of the first version.
+            // The headers may declare more fields than the library has, so only those of version 1 are copied.
             var module = sqlite3_module()
             let length = MemoryLayout<sqlite3_module>.offset(of: \.xSavepoint) ?? 0
             withUnsafeMutableBytes(of: &module) { $0.copyMemory(from: UnsafeRawBufferPointer(start: own, count: length)) }

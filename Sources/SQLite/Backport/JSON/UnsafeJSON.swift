@@ -1,17 +1,17 @@
 import CSQLite
 
-/// Finds the arguments that crash the JSON functions of an older SQLite.
+/// Finds the arguments that crash the JSON functions of SQLite before 3.53.4.
 ///
 /// - Before 3.45 the parser accepts `ContainerLabels`.
-/// - From 3.45 on, JSONB is read by recursion without a limit on its depth.
+/// - From 3.45 on, JSONB is read recursively without a depth limit.
 /// - `json_set` and `json_insert` recurse once for each step of a path.
 enum UnsafeJSON {
     /// False for a SQLite that is known to refuse all of these by itself.
     static let mustBeRefused = sqlite3_libversion_number() < 3_053_004
 
-    /// Why SQLite must not get this document or value; nil when it may.
+    /// The error to report instead of passing this value to SQLite; nil if it is safe.
     static func fault(in value: OpaquePointer?) -> CallFailure? {
-        // `JSONBText` writes JSONB as text for those versions, and checks it meanwhile.
+        // For those versions `JSONBText` converts JSONB to text and validates it on the way.
         if JSONBReaders.areNeeded { return !JSONBReaders.isJSONB(value) && ContainerLabels.occur(in: value) ? .malformedJSON : nil }
         // Each level takes at least one byte.
         guard mustBeRefused, sqlite3_value_type(value) == SQLITE_BLOB, sqlite3_value_bytes(value) > JSONB.depthLimit,
@@ -34,7 +34,7 @@ enum UnsafeJSON {
         return nil
     }
 
-    /// Fails the call, and returns true, when SQLite must not get the value.
+    /// Fails the call and returns true if the value is unsafe.
     static func refuses(_ value: OpaquePointer?, _ call: OpaquePointer?) -> Bool {
         guard let fault = fault(in: value) else { return false }
         CallFailure.reporting(to: call) { () throws(CallFailure) in throw fault }

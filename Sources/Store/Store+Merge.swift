@@ -95,6 +95,8 @@ extension Store {
     public var waitingBytes: Int { backlog.waiting.bytes }
     /// What they need: `unknown table t, unknown column u.c`; nil when nobody has looked yet.
     public var waitingReason: String? { backlog.waitingReasons.text }
+    /// The tables that deferred versions need and the local schema lacks.
+    package var missingTables: [String] { backlog.waitingReasons.missingTables }
     /// Values and rows of peers that no table here takes as they are. They are tried again when the schema or their row changes.
     public var heldValues: Int { catalog.held.values + catalog.held.rows }
 

@@ -68,7 +68,7 @@ struct AgentCommand: ParsableCommand {
             switch error {
             // Corrosion panics in these cases, so it exits with 101.
             case .cannotListen, .database, .configuration: throw Failure("could not start agent: \(error)", code: 101)
-            case .schema, .storageFailed, .shutdownTimedOut: throw Failure("\(error)")
+            case .schema, .unreadableSchema, .storageFailed, .identityTaken, .shutdownTimedOut: throw Failure("\(error)")
             }
         } catch {
             throw Failure("\(error)")

@@ -42,18 +42,24 @@ package struct SchemaPlan {
 
     package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
 
-    package init(_ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool)
+    /// - Parameter willPlan: receives each table's name before it is planned, so the caller knows which table an error concerns.
+    package init(
+        _ script: SchemaScript, _ connection: Connection, _ catalog: any ReplicatedTables, allowDestructive: Bool,
+        willPlan: (String) -> Void = { _ in }
+    )
         throws(StoreError)
     {
         let listing = try SchemaListing(connection)
         let defaults = DefaultValues()
         for table in script.tables {
+            willPlan(table.shape.name)
             let plan = try Self.plan(
                 table, try listing.shape(of: table.shape.name), defaults, isReplicated: catalog.replicatedName(of: table.shape.name) != nil,
                 allowDestructive: allowDestructive)
             if !plan.isEmpty { tables.append(plan) }
         }
         for dropped in script.droppedTables {
+            willPlan(dropped.name)
             try drop(dropped, listing, catalog, allowDestructive: allowDestructive)
         }
     }

@@ -140,7 +140,7 @@ extension ApplyBatch {
         do throws(MergeFailure) {
             var assembled = AssembledVersion()
             var received = IntervalSet()
-            var unknown: String?
+            var unknown: DeferralReason?
             for piece in pieces {
                 let changeset = try Self.decode(piece.chunk)
                 var claimed = piece.claimed

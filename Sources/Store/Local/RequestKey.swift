@@ -19,9 +19,3 @@ public struct RequestKey: Hashable, Sendable {
         try statement.bind(index, blob: Array("\(owner.utf8.count):\(owner)\(text)".utf8))
     }
 }
-
-extension StoreError {
-    /// The statements are not those that were run under this `RequestKey`.
-    public static let keyOfAnotherTransaction = StoreError.statementRefused(
-        message: "the idempotency key belongs to another transaction: take a new key for each", sql: "")
-}

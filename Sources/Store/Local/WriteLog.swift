@@ -5,9 +5,7 @@ import PatinaCore
 ///
 /// Entries are committed together with each local version. They contain no values and are not replicated.
 struct WriteLog {
-    static let table = "__patina_writes"
-    /// The maximum number of entries, each about 50 bytes plus two names. Beyond it the oldest are removed early.
-    static let entryLimit: Int64 = 10_000_000
+    static let table = Bookkeeping.writeLogTable
     /// After this many entries, twice as many of the oldest are considered for removal, so that an oversized log shrinks.
     static let pruningInterval: Int64 = 64
 
@@ -21,7 +19,7 @@ struct WriteLog {
 
     let connection: Connection
     let lifetime: Duration
-    var entryLimit = WriteLog.entryLimit
+    let entryLimit: Int64
 
     static func exists(_ connection: Connection) throws(StoreError) -> Bool {
         try connection.integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = '\(table)')") != 0

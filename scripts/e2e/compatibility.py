@@ -240,7 +240,7 @@ CHECKS = {
         '{"a": 1}': value({"a": 1}, "text", '{"a": 1}'),
         '["a"]': value(["a"], "text", '["a"]'),
         "TEXT that is not UTF-8": ask(QUERIES, "SELECT CAST(x'61ff' AS TEXT)", r'\["a\ufffd"\]'),
-        "text behind the value": ask(QUERIES, b'"SELECT 1" x', "behind the value", 400),
+        "text after the JSON value": ask(QUERIES, b'"SELECT 1" x', "behind the value", 400),
         "a body of any size": ask(QUERIES, ["SELECT ?", ["x" * 65536]], status=413),
     },
     "Events": {
@@ -418,12 +418,12 @@ CHECKS = {
         '{"Subs":{"Info":…}}': admin({"Subs": {"Info": {"id": NOBODY}}}, "Error.*unknown subscription"),
         '{"Plumtree":"Stats"}': admin({"Plumtree": "Stats"}, r'"eager_peers": \["\S+", "\S+"\].*"known_peers": 2', "Success"),
         '"ReloadDicts"': admin("ReloadDicts", "Log.*dict_dir: 0", "Success"),
-        "a frame that is no command": admin("Nope", "Error.*no known command"),
+        "an invalid frame": admin("Nope", "Error.*no known command"),
     },
     "Metrics": {name: scrapes.as_listed(name) for name in scrapes.OF_CORROSION},
     "The agent": {
         "a path of `db.schema_paths` does not exist": [refuses("db.schema_paths", '["/no-schema"]'), effects.starts_as_corrosion],
-        "a schema file has a mistake": [schema("\n\nCREATE TABL t;", r"wrong\.sql:3"), effects.starts_as_corrosion],
+        "a schema file has an error": [schema("\n\nCREATE TABL t;", r"wrong\.sql:3"), effects.starts_as_corrosion],
         "a second agent opens the same database": holds(
             lambda cluster: ends(cluster, configured(cluster).replace("other.db", "patina.db"), "another agent") is None),
         "SIGTERM, SIGINT": signals,

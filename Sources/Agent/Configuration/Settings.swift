@@ -139,7 +139,7 @@ public enum Settings {
         Setting(
             "api.allowed_origins", ours: true, "[]",
             "origins such as `\"https://status.example.com\"` whose pages may read everything in a browser, and write nothing; `\"*\"`: "
-                + "all ([http-api.md](http-api.md#pages-in-browsers))"
+                + "all ([http-api.md](http-api.md#browsers-and-cors))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedOrigins = try reader.origins(key) ?? [] },
         Setting(
             "api.writing_origins", ours: true, "[]", "origins whose pages may read and run transactions; `\"*\"`: all"
@@ -148,7 +148,7 @@ public enum Settings {
             "api.allowed_hosts", ours: true, "[]",
             "names such as `\"db.example.com\"` by which a proxy on this host calls the agent, and its Consul API. Without a token "
                 + "it answers over loopback only to IP addresses, names without a dot, such as `localhost`, and this host's name; `\"*\"`: "
-                + "to all ([http-api.md](http-api.md#pages-in-browsers))"
+                + "to all ([http-api.md](http-api.md#browsers-and-cors))"
         ) { (reader, key, new) throws(ConfigurationError) in new.api.allowedHosts = try reader.hosts(key) ?? [] },
         Setting(
             "api.cluster_page", ours: true, "false", "serve the [page of the cluster](status.md#the-page) at `/cluster`, and `/v1/cluster`"

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaStore
 
-/// A step in which a node or its store owed the cluster something, and did not do it (`docs/guides/debug-a-simulation.md`, "Duties").
+/// A step in which a node or its store owed the cluster something, and did not do it (`docs/guides/debug-a-simulation.md`).
 ///
 /// Futures cannot find such a step: a repair that is left undone is left undone in all of them. So each step is held against what the
 /// protocol promises, as it can be seen from outside: what goes into a node and comes out, what it knows, what its store has.

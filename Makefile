@@ -127,6 +127,10 @@ budget: deps ## Compare what rows, events and requests cost with Tests/Budget/fi
 	$(SWIFT) $(BUILD_BUDGET)
 	python3 scripts/budget/run.py $(OPTIONS)
 
+.PHONY: screenshots
+screenshots: deps release ## Regenerate the screenshots in docs/images
+	python3 scripts/screenshots/run.py --patina $(RELEASE)
+
 test-clients: deps release ## Check the client libraries, with agents that their tests start
 	@$(TEST_CLIENTS)
 

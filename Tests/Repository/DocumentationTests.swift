@@ -36,6 +36,29 @@ import Testing
         #expect(Self.everyDocument.flatMap { Links.check($0, exists: Tree.exists) } == [])
     }
 
+    @Test("repository: every anchor that a document links to exists")
+    func anchors() {
+        let documents = Self.everyDocument + ["clients/python/README.md", "clients/typescript/README.md"].compactMap(Tree.file)
+        let anchors = Dictionary(uniqueKeysWithValues: documents.map { ($0.path, Anchors.defined(in: $0)) })
+        #expect(documents.flatMap { Anchors.check($0, anchors: anchors) } == [])
+    }
+
+    @Test("anchors: a missing one is reported, a heading and an explicit anchor are not")
+    func missingAnchor() {
+        let text = """
+            ## `GET /v1/status`, in short
+            <a id="old"></a>
+            ```sh
+            # comment
+            ```
+            [a](#get-v1status-in-short) [b](../docs/a.md#old) [c](https://example.com/#c)
+            [d](#comment)
+            [e](a.md#gone)
+            """
+        let file = RepositoryFile(path: "docs/a.md", text: text)
+        #expect(Anchors.check(file, anchors: [file.path: Anchors.defined(in: file)]).map(\.line) == [7, 8])
+    }
+
     @Test("repository: every file and type that a document names is in the sources")
     func sourceNames() {
         let packages = ["Package.swift", "Benchmarks/Package.swift"].compactMap(Tree.file)

@@ -134,17 +134,49 @@ enum SourceNames {
 
 /// Relative links of a document.
 enum Links {
+    /// The path from the root of the repository to the target of a relative link.
+    static func resolve(_ target: Substring, from file: RepositoryFile) -> String {
+        var path = file.path.split(separator: "/").dropLast()
+        for part in target.split(separator: "/") where part != "." {
+            if part == ".." { _ = path.popLast() } else { path.append(part) }
+        }
+        return path.joined(separator: "/")
+    }
+
     static func check(_ file: RepositoryFile, exists: (String) -> Bool) -> [Violation] {
         file.lines.enumerated().flatMap { index, line in
             line.matches(of: /\]\(([^)\s]+)\)/).compactMap { match -> Violation? in
                 let target = match.1.prefix(while: { $0 != "#" })
                 guard !target.isEmpty, !target.contains("://"), !target.hasPrefix("mailto:") else { return nil }
-                var path = file.path.split(separator: "/").dropLast()
-                for part in target.split(separator: "/") where part != "." {
-                    if part == ".." { _ = path.popLast() } else { path.append(part) }
-                }
-                let joined = path.joined(separator: "/")
+                let joined = resolve(target, from: file)
                 return exists(joined) ? nil : Violation(path: file.path, line: index + 1, message: "the link leads nowhere: \(joined)")
+            }
+        }
+    }
+}
+
+/// The fragments of links between Markdown files.
+enum Anchors {
+    /// The anchors that GitHub derives from the headings of a document, and its explicit ones.
+    static func defined(in file: RepositoryFile) -> Set<String> {
+        var anchors = Set(file.text.matches(of: /<a id="([^"]+)"/).map { String($0.1) })
+        var isFenced = false
+        for line in file.lines {
+            if line.hasPrefix("```") { isFenced.toggle() }
+            guard !isFenced, line.hasPrefix("#") else { continue }
+            let title = line.drop(while: { $0 == "#" }).dropFirst().lowercased()
+            anchors.insert(title.filter { $0.isLetter || $0.isNumber || " -_".contains($0) }.replacing(" ", with: "-"))
+        }
+        return anchors
+    }
+
+    /// Reports links to a missing anchor. `anchors` has those of each document by path; links to other files are ignored.
+    static func check(_ file: RepositoryFile, anchors: [String: Set<String>]) -> [Violation] {
+        file.lines.enumerated().flatMap { index, line in
+            line.matches(of: /\]\(([^)\s#]*)#([^)\s]+)\)/).compactMap { match -> Violation? in
+                let path = match.1.isEmpty ? file.path : Links.resolve(match.1, from: file)
+                guard anchors[path]?.contains(String(match.2)) == false else { return nil }
+                return Violation(path: file.path, line: index + 1, message: "\(path) has no anchor #\(match.2)")
             }
         }
     }

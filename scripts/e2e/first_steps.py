@@ -1,4 +1,4 @@
-"""From a bare host to a cluster: `patina init` as the README has it, what it refuses, and certificates made by hand."""
+"""From a bare host to a cluster: `patina init` as first-cluster.md describes it, what it refuses, and certificates made by hand."""
 
 import contextlib
 import os
@@ -65,11 +65,11 @@ def wait_for_note(host: Host, command: str = 'patina query "SELECT * FROM notes"
     wait_until(lambda: "hello" in host.shell(command), 30, f"{host.name} has the note", pause=0.1)
 
 
-def test_readme(workspace: Workspace) -> None:
-    """README.md: three hosts become a cluster by its commands as they stand there. A fourth, which ran alone, joins later."""
+def test_first_cluster(workspace: Workspace) -> None:
+    """first-cluster.md: its commands, as written, make three hosts a cluster. A fourth, which ran alone, joins later."""
     if not namespaces.possible():
         return
-    section = (workspace.root / "README.md").read_text().split("## A cluster of your own")[1].split("\n## ")[0]
+    section = (workspace.root / "docs/getting-started/first-cluster.md").read_text()
     with installed(workspace, 4) as (*three, fourth):
         printed = ""
         for line in "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).splitlines():

@@ -113,20 +113,20 @@ def test_guide(workspace: Workspace) -> None:
         (host.directory / "corrosion").write_text("the program of Corrosion")
     sites, before = [site_of(host.database) for host in hosts], [dump(host.database) for host in hosts]
     check(all(rows_of(host) != expected["rows"] for host in hosts), "each host lacks something")
-    check("nothing was changed" in follow_guide(workspace, hosts, "The day before")[-1], "the dry run says what it did")
-    follow_guide(workspace, hosts, "The whole cluster at once")
+    check("nothing was changed" in follow_guide(workspace, hosts, "Prepare")[-1], "the dry run says what it did")
+    follow_guide(workspace, hosts, "Migrate the whole cluster")
     wait_for_rows(hosts, expected["rows"])
     for host, site in zip(hosts, sites, strict=True):
         check_equal(host.client().scalar("SELECT hex(crsql_site_id())"), site.hex().upper(), "the actor")
         # No host has made a version of its own of anything.
         wait_until(lambda host=host: heads_of(host) == expected["heads"], 30, f"the heads of Corrosion at {host.name}", pause=0.2)
-    printed = follow_guide(workspace, hosts[:1], "The whole cluster at once", block=1)
+    printed = follow_guide(workspace, hosts[:1], "Migrate the whole cluster", block=1)
     check_equal(printed[0].strip(), "0", "gaps")
     check_equal([json.loads(printed[1])[key] for key in ("mended", "mended_elsewhere", "open")], [0, 0, []], "what the audit finds")
     hosts[0].client().execute("INSERT INTO flags VALUES ('after the change')")
     check_equal(heads_of(hosts[0])[sites[0].hex()], expected["heads"][sites[0].hex()] + 1, "the next version")
 
-    follow_guide(workspace, hosts, "The way back")
+    follow_guide(workspace, hosts, "Roll back")
     for host, rows in zip(hosts, before, strict=True):
         check(dump(host.database) == rows, f"{host.name} has the database of Corrosion again")
         check_equal((host.directory / "corrosion").read_text(), "the program of Corrosion", "the program")
@@ -135,11 +135,11 @@ def test_guide(workspace: Workspace) -> None:
     # This time with cr-sqlite 0.18, of whose write versions each has other tables that are whole.
     for version, host in enumerate(hosts, start=1):
         to_second_layout(host.database, version)
-    follow_guide(workspace, hosts[:1], "The whole cluster at once")
+    follow_guide(workspace, hosts[:1], "Migrate the whole cluster")
     hosts[0].client().execute("INSERT INTO flags VALUES ('zz meanwhile')", "DELETE FROM counters WHERE id = 100")
     expected["rows"]["flags"].append(["zz meanwhile"])
     expected["rows"]["counters"] = [row for row in expected["rows"]["counters"] if row[0] != 100]
-    follow_guide(workspace, hosts[1:], "The whole cluster at once")
+    follow_guide(workspace, hosts[1:], "Migrate the whole cluster")
     wait_for_rows(hosts, expected["rows"])
     stop_and_check(hosts)
 

@@ -113,7 +113,7 @@ def test_whole_cluster_keeps_services(workspace: Workspace) -> None:
     wait_until(lambda: len(first.ask("catalog/service/web")[0]) == 2, 20, "both instances are found")
     backup = workspace.directory / "backup.db"
     check("-services" in first.cli("backup", backup).stderr, "backup does not say that it leaves the registrations out")
-    manual = (workspace.root / "docs/guides/backup.md").read_text().split("### A whole cluster")[1]
+    manual = (workspace.root / "docs/guides/backup.md").read_text().split("## Restore a whole cluster")[1]
     (step,) = re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)[:1]
     for agent in (first, second):
         agent.terminate()

@@ -291,11 +291,12 @@ def test_the_rules(workspace: Workspace) -> None:
     run(["promtool", "test", "rules", "alerts.test.yml"], cwd=folder)
     rules, cases = (folder / "alerts.yml").read_text(), (folder / "alerts.test.yml").read_text()
     manual = (workspace.root / "docs/guides/troubleshooting.md").read_text()
-    headings = [re.sub(r"[^\w-]", "", line.lower().replace(" ", "-")) for line in re.findall(r"(?m)^## (.+)", manual)]
+    # Released rules link to explicit anchors, which must stay when a heading changes.
+    sections = {anchor: title.lower().replace(" ", "-") for anchor, title in re.findall(r'<a id="(.+)"></a>\n\n## (.+)', manual)}
     found = re.findall(r"(?s)- alert: (\w+).+?for: (\d+)m.+?runbook_url: \S+#(\S+)", rules)
     check_equal(len(found), rules.count("- alert:"), "rules with a time and a link")
     for name, minutes, anchor in found:
         check(f"{name} fires" in cases and f"{name} is quiet" in cases, f"{name} lacks a case")
-        check(anchor in headings and f"| [{name}](#{anchor}) | {minutes} min |" in manual, f"the manual has {name} otherwise")
+        check(anchor in sections and f"| [{name}](#{sections[anchor]}) | {minutes} min |" in manual, f"the manual has {name} otherwise")
     declared = re.findall(r'case (\w+)(?: = "(\w+)")?\n', (workspace.root / "Sources/Access/Oversight/Trouble.swift").read_text())
     check_equal(sorted(re.findall(r'kind="(\w+)"', rules)), sorted(label or name for name, label in declared), "kinds that have a rule")

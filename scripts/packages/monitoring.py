@@ -3,8 +3,13 @@
 from files import File, Tree
 from system import ROOT
 
-SOURCES = ["packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json", "docs/guides/troubleshooting.md"]
+# By installed name. Released alert rules link to troubles.md.
+SOURCES = {
+    "alerts.yml": "packaging/monitoring/alerts.yml",
+    "dashboard.json": "packaging/monitoring/dashboard.json",
+    "troubles.md": "docs/guides/troubleshooting.md",
+}
 
 
 def tree(folder: str) -> Tree:
-    return {f"{folder}/{(ROOT / source).name}": File((ROOT / source).read_bytes()) for source in SOURCES}
+    return {f"{folder}/{name}": File((ROOT / source).read_bytes()) for name, source in SOURCES.items()}

@@ -1,0 +1,104 @@
+"""Runs the commands of the README and of the getting-started pages as written, in an empty folder outside the checkout.
+
+first_steps.py runs first-cluster.md, which needs several hosts.
+"""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+
+from development import start_cluster, stop
+from doors import Lines
+from harness import Workspace, check, check_equal, run, wait_until
+
+SECONDS = 600
+PAGES = "docs/getting-started"
+
+
+class Reader:
+    """Follows one page: saves its files and runs its shell commands."""
+
+    def __init__(self, workspace: Workspace, page: str) -> None:
+        self.workspace, self.ports = workspace, []
+        programs = workspace.directory / "bin"
+        programs.mkdir()
+        (programs / "patina").symlink_to(workspace.patina)
+        self.environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
+        blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```", (workspace.root / page).read_text())
+        for _, text in blocks:
+            if name := re.match(r"# (\w+\.toml)\n", text):
+                (workspace.directory / name[1]).write_text(text)
+        lines = [line for language, text in blocks if language == "sh" for line in text.splitlines()]
+        # The executable under test is already built.
+        self.commands = [line for line in lines if not line.startswith(("make ", "export PATH="))]
+
+    def start_cluster(self, command: str) -> subprocess.Popen[bytes]:
+        check(command.startswith("patina dev cluster "), f"the page does not start with a cluster: {command}")
+        process, output, _ = start_cluster(self.workspace, *command.split()[3:])
+        # In the order of the agents, so that PORT1 belongs to node 1.
+        self.ports = list(dict.fromkeys(re.findall(r"http://127\.0\.0\.1:(\d+)", output.read_text())))
+        return process
+
+    def arguments(self, command: str) -> list[str]:
+        return ["bash", "-c", re.sub(r"PORT(\d)", lambda found: self.ports[int(found[1]) - 1], command)]
+
+    def run(self, command: str) -> str:
+        """Returns the output. The command must succeed, unless a comment says that it fails."""
+        expect = 1 if command.endswith("# fails") else 0
+        return run(self.arguments(command), self.workspace.directory, SECONDS, expect, self.environment).stdout
+
+    def wait_for(self, command: str, text: str) -> None:
+        wait_until(lambda: text in self.run(command), 30, f"`{command}` prints {text!r}", pause=0.1)
+
+
+def test_readme(workspace: Workspace) -> None:
+    """README.md: a write on one node is read on another, the status lists the cluster, and a simulation writes its report."""
+    reader = Reader(workspace, "README.md")
+    start, write, read, status, simulate = reader.commands
+    cluster = reader.start_cluster(start)
+    reader.run(write)
+    reader.wait_for(read, "hello")
+    reader.wait_for(status, "3 hosts")
+    check_equal(stop(cluster, signal.SIGINT), 0, "exit code of the cluster")
+    reader.run(simulate)
+    check((workspace.directory / "report/report.html").exists(), "the simulation wrote no report")
+
+
+def test_quickstart(workspace: Workspace) -> None:
+    """quickstart.md: writes from the command line and over HTTP reach the queries and a subscription of other nodes."""
+    reader = Reader(workspace, f"{PAGES}/quickstart.md")
+    start, write, read, post, query, subscribe, update, status = reader.commands
+    cluster = reader.start_cluster(start)
+    reader.run(write)
+    reader.wait_for(read, "hello")
+    check('"rows_affected":1' in reader.run(post), f"`{post}` wrote nothing")
+    reader.wait_for(query, "world")
+    subscriber = workspace.spawn(reader.arguments(subscribe), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+    with contextlib.closing(Lines(subscriber)) as stream:
+        check(any("eoq" in line for line in iter(stream.next, None)), "the subscription ended before its last row")
+        reader.run(update)
+        check(any("updated" in line for line in iter(stream.next, None)), "the subscription ended before the update")
+    reader.wait_for(status, "3 hosts")
+    reader.run("curl --fail http://127.0.0.1:PORT1/cluster")
+    check_equal(stop(cluster, signal.SIGINT), 0, "exit code of the cluster")
+    check((workspace.directory / "demo/node-1/config.toml").exists(), "the cluster's folder is gone")
+
+
+def test_first_simulation(workspace: Workspace) -> None:
+    """first-simulation.md: the built-in scenario passes, and in the page's own scenario the later write loses."""
+    reader = Reader(workspace, f"{PAGES}/first-simulation.md")
+    printed = {command: reader.run(command) for command in reader.commands}
+    check((workspace.directory / "runs/first/report.html").exists(), "the simulation wrote no report")
+    (failed,) = (output for command, output in printed.items() if command.endswith("# fails"))
+    check(re.search(r"the feature is off.*rollout = [1-9]", failed), f"the failure does not show the row\n{failed}")
+
+
+def test_all_pages_are_run(workspace: Workspace) -> None:
+    """Every getting-started page that has commands is run by a test."""
+    pages = sorted(page.name for page in (workspace.root / PAGES).glob("*.md") if "```sh" in page.read_text())
+    check_equal(pages, ["first-cluster.md", "first-simulation.md", "quickstart.md"], "pages with commands")
+
+
+test_readme.seconds = test_first_simulation.seconds = SECONDS

@@ -2,6 +2,9 @@
 import PackageDescription
 
 let strict: [SwiftSetting] = [.treatAllWarnings(as: .error)]
+// The Makefile sets PATINA_COMMIT for `patina version`.
+let commit: [CSetting] =
+    Context.environment["PATINA_COMMIT"].flatMap { $0.isEmpty ? nil : [.define("PATINA_COMMIT", to: "\"\($0)\"")] } ?? []
 
 let package = Package(
     name: "patina",
@@ -35,8 +38,13 @@ let package = Package(
         .target(name: "PatinaRhai", path: "Sources/Rhai", swiftSettings: strict),
         .target(name: "PatinaJSON", dependencies: ["PatinaCore"], path: "Sources/JSON", swiftSettings: strict),
         .target(name: "PatinaHCL", dependencies: ["PatinaJSON"], path: "Sources/HCL", swiftSettings: strict),
+        .target(name: "PatinaSQLite", dependencies: ["PatinaCore", "CSQLite"], path: "Sources/SQLite", swiftSettings: strict),
         .target(
-            name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "CSQLite"], path: "Sources/Store", swiftSettings: strict),
+            name: "PatinaSchema", dependencies: ["PatinaCore", "PatinaSQLite", "CSQLite"], path: "Sources/Schema", swiftSettings: strict),
+        .target(
+            name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "CSQLite"],
+            path: "Sources/Store",
+            swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
@@ -68,7 +76,8 @@ let package = Package(
             name: "PatinaLogging", dependencies: ["PatinaCore", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON"], path: "Sources/Access",
+            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaJSON", "CGnuTLS"],
+            path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",
@@ -96,7 +105,7 @@ let package = Package(
         .target(
             name: "PatinaConsul",
             dependencies: [
-                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaServices",
+                "PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb", "PatinaClient", "PatinaAccess", "PatinaServices",
             ],
             path: "Sources/Consul", swiftSettings: strict),
         .target(
@@ -120,12 +129,14 @@ let package = Package(
             name: "PatinaLive",
             dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent"],
             path: "Sources/Live", swiftSettings: strict),
+        .target(name: "CCommit", path: "Sources/CCommit", cSettings: commit),
         .target(name: "PatinaCommandLine", dependencies: ["PatinaTOML"], path: "Sources/CommandLine", swiftSettings: strict),
         .executableTarget(
             name: "patina",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient", "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
+                "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),
 

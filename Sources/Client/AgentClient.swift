@@ -2,6 +2,7 @@ import PatinaCore
 import PatinaWeb
 
 @_exported import struct PatinaCore.ActorID
+@_exported import struct PatinaCore.ErrorCode
 @_exported import struct PatinaCore.Statement
 @_exported import enum PatinaCore.Value
 

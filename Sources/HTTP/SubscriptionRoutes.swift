@@ -26,11 +26,12 @@ extension APIHandler {
     ) {
         let exchange = call.exchange
         guard let place = call.limit.place() else {
-            return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once") : .overloaded)
+            return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionAnswer(
-            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat)
-        exchange.onGone(node(for: call).subscribe(request, into: answer))
+            to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat,
+            inlineCodes: call.request.head.wantsInlineCodes)
+        exchange.onGone(sql(for: call).subscribe(request, into: answer))
     }
 
     /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
@@ -72,17 +73,19 @@ extension APIHandler {
         if let rights = call.bearer?.rights, let refusal = RouteNeed.follow.refusal(of: rights, tables: tables.sorted()) {
             return exchange.respond(refusal)
         }
-        let backend = node(for: call)
+        let access = sql(for: call)
         guard let place = call.limit.place() else { return exchange.respond(.overloaded) }
-        let answer = ChangeFeedAnswer(to: exchange, tables: tables, place: place, heartbeat: heartbeat)
+        let answer = ChangeFeedAnswer(
+            to: exchange, tables: tables, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
         Task {
             do throws(StoreError) {
                 for table in tables.sorted() where try await !hasTable(table) {
-                    return answer.refuse("no such table: \(table)", code: "no_such_table")
+                    return answer.refuse(.query("no such table: \(table)", code: .noSuchTable))
                 }
-                exchange.onGone(try await backend.followChanges(after: last, into: answer))
+                exchange.onGone(try await access.subscribeToChanges(after: last, into: answer))
             } catch {
-                answer.refuse(error.isFatal ? .storage(error.description) : .unavailable(error.description))
+                let reason = error.description
+                answer.refuse(error.isFatal ? .storage(reason) : error == .closed ? .unavailable(reason) : .overloaded(reason))
             }
         }
     }
@@ -90,6 +93,7 @@ extension APIHandler {
     func answerUpdates(_ call: Route.Call) throws {
         let heartbeat = try Heartbeat(call.query)
         guard let place = call.limit.place() else { return call.exchange.respond(.overloaded) }
-        call.exchange.onGone(node(for: call).follow(call.name, into: UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat)))
+        let answer = UpdatesAnswer(to: call.exchange, place: place, heartbeat: heartbeat, inlineCodes: call.request.head.wantsInlineCodes)
+        call.exchange.onGone(sql(for: call).subscribe(toTable: call.name, into: answer))
     }
 }

@@ -76,7 +76,7 @@ struct RoutesTests {
         "transactions: a failure says whether the key was looked for, and when the disk leaves the outcome open",
         arguments: [
             (StoreError.sqlite(code: 1555, message: "UNIQUE", sql: "A"), "statement_failed"),
-            (.tooLarge(message: "the value"), "statement_failed"), (.tooLarge(message: "others waited (perf.sql_tx_timeout)"), ""),
+            (.tooLarge(message: "the value"), "statement_failed"), (.timedOut("others waited"), ""),
             (.sqlite(code: 5, message: "locked", sql: nil), ""), (.sqlite(code: 13, message: "full", sql: nil), ""), (.interrupted, ""),
             (.sqlite(code: 1034, message: "fsync", sql: nil), "outcome_unknown"), (.corrupt(message: "gone"), "outcome_unknown"),
         ])
@@ -208,7 +208,7 @@ struct RoutesTests {
         ])
     func health(query: String, status: Int) async throws {
         var backend = ScriptedBackend()
-        backend.reportedStatus = AgentStatus(
+        backend.reportedStatus = TelemetrySnapshot(
             actor: backend.actor, aliveMembers: 3, gaps: 2, queueLength: 7, heldValues: 3, lag99: .milliseconds(250))
         try await withServer(backend) { url in
             let answer = try await send(.get, url + "/v1/health" + query)

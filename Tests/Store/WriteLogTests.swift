@@ -12,7 +12,9 @@ struct WriteLogTests {
 
     init() throws { files = try DatabaseFolder() }
 
-    private func open(_ name: String = "db", lifetime: Duration? = .seconds(60), entries: Int64 = WriteLog.entryLimit) throws -> Store {
+    private func open(_ name: String = "db", lifetime: Duration? = .seconds(60), entries: Int64 = StoreOptions().writeLogEntries) throws
+        -> Store
+    {
         var options = StoreOptions()
         (options.writeLog, options.writeLogEntries, options.cacheKiB) = (lifetime, entries, 2_048)
         options.wallClock = { [clock] in clock.nanoseconds }
@@ -74,7 +76,7 @@ struct WriteLogTests {
         clock.nanoseconds += 61_000_000_000
         try store.run("DELETE FROM a")
         #expect(try store.maintain(.vacuum))
-        #expect(try count() == 301 - Store.maintenanceRows)
+        #expect(try count() == 301 - MaintenanceStep.rows)
         while try store.maintain(.vacuum) {}
         #expect(try store.text(Self.entries) == ["(none)|a|0|0|500"])
     }

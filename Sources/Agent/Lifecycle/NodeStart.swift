@@ -5,8 +5,11 @@ import PatinaRuntime
 import PatinaServices
 import PatinaStore
 
+/// Starts a node. Throws `StoreError`, `AgentError` or an error of the runtime.
+typealias NodeStarter = @Sendable (AgentConfiguration, Logger) async throws -> any AgentNode
+
 /// Starts the real node, and says what is wrong in terms of the configuration.
-let startRuntime: Agent.NodeStarter = { configuration, logger in
+let startRuntime: NodeStarter = { configuration, logger in
     let memory = MemoryBudget(configuration)
     logger.info(
         "memory is divided",

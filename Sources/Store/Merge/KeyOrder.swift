@@ -14,8 +14,9 @@ struct KeyOrder {
         let places = ours.compactMap { theirs.firstIndex(of: $0) }
         guard places.count == ours.count, theirs.count == ours.count else {
             throw .unknown(
-                "table \(table.name) has the primary key (\(table.keyColumns.map(\.name).joined(separator: ", "))) here and "
-                    + "(\(described.keys.joined(separator: ", "))) there")
+                .schemaMismatch(
+                    "table \(table.name) has the primary key (\(table.keyColumns.map(\.name).joined(separator: ", "))) here and "
+                        + "(\(described.keys.joined(separator: ", "))) there"))
         }
         self.places = places
     }

@@ -6,7 +6,7 @@ enum MergeFailure: Error {
     /// The chunk is at fault, or our schema: it may be offered again. Nothing was written.
     case refused(String)
     /// Our schema does not have a table or column of the chunk. Nothing was written.
-    case unknown(String)
+    case unknown(DeferralReason)
     /// A row must not be merged now, after others had been.
     case constraint(String, RefusedChunk.Cause = .other)
     /// The chunk is sound and cannot be kept now, for a cause that sync has to know. Nothing was written.

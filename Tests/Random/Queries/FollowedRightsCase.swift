@@ -86,7 +86,7 @@ package struct FollowedRightsCase {
                 return rows
             }
             let told = "\(client.events) \(String(describing: client.refusal)) \(String(describing: client.end))"
-            return ("\(asked) \(told)", client.id != nil, client.refusal?.isForbidden ?? false)
+            return ("\(asked) \(told)", client.id != nil, client.refusal?.code == .forbidden)
         }
     }
 }

@@ -1,0 +1,151 @@
+import PatinaCore
+
+/// The replicated tables of a database, as one connection uses them. Made anew whenever the schema changes.
+final class Catalog {
+    /// In ascending order of name.
+    let tables: [Table]
+    private let indexes: NamedNumbers
+    private let indexesByID: [Int64: Int]
+    /// How the rows of every table that ever was are named in key lists, the dropped ones included.
+    let keyings: [Int64: Keying]
+    /// Tables that another program has renamed, by their ids. Their clocks are still kept, until a schema file gives them their names back.
+    private(set) var renamed: [Int64: Table] = [:]
+    /// Tables that another program has renamed or dropped, until a schema file brings them back: of versions that list their rows nothing
+    /// can be said.
+    private(set) var lost: Set<Int64> = []
+    /// What was dropped: changes of peers for it are left out.
+    var dropped: Set<DroppedName>
+    /// How much no table takes, and whether that includes whole rows.
+    var held = HeldTotals()
+    var mayHaveHeldRows = false
+    /// False as long as there never was a tombstone with a `HashedKey`.
+    var mayHaveHashedKeys = false
+    /// A merge has brought one, and upkeep does not know yet.
+    var isSearchDue = false
+    var heldLimit = HeldTotals.limit
+    /// SQLite's own counter of schema changes, at the time of loading.
+    let schemaVersion: Int64
+    /// The database has the table of `PauseSwitches`.
+    let hasPauses: Bool
+
+    /// A catalog of a database with a template's schema.
+    convenience init(
+        _ descriptions: [TableDescription], keyings: [Int64: Keying], schemaVersion: Int64, _ connection: Connection, isEmpty: Bool
+    ) throws(StoreError) {
+        var tables: [Table] = []
+        for description in descriptions {
+            let hasTombstones = try isEmpty ? false : Self.hasTombstones(description.name, connection)
+            tables.append(Table(description, mayHaveTombstones: hasTombstones, connection: connection))
+        }
+        self.init(
+            tables: tables, keyings: keyings, dropped: try isEmpty ? [] : SchemaBookkeeping.readDropped(connection),
+            schemaVersion: schemaVersion)
+        if !isEmpty { try readHeld(connection) }
+    }
+
+    private init(tables: [Table], keyings: [Int64: Keying], dropped: Set<DroppedName>, schemaVersion: Int64) {
+        self.tables = tables
+        self.keyings = keyings
+        self.dropped = dropped
+        self.schemaVersion = schemaVersion
+        var ids: [Int64: Int] = [:]
+        for (index, table) in tables.enumerated() { (ids[table.id], table.place) = (index, index) }
+        indexes = NamedNumbers(tables.map(\.name))
+        indexesByID = ids
+        hasPauses = tables.contains { $0.name == PauseSwitches.table }
+    }
+
+    /// Names are compared as SQLite compares them, whoever spells them.
+    func index(of name: String) -> Int? { indexes[name] }
+    func table(named name: String) -> Table? { indexes[name].map { tables[$0] } }
+    func index(ofID id: Int64) -> Int? { indexesByID[id] }
+    func table(withID id: Int64) -> Table? { indexesByID[id].map { tables[$0] } }
+
+    /// True when there is such a table or column.
+    func has(_ name: DroppedName) -> Bool {
+        guard let table = table(named: name.table) else { return false }
+        return name.column.isEmpty || table.columnNumbers[name.column] != nil
+    }
+
+    func keying(ofID id: Int64) -> Keying? { keyings[id] }
+
+    static func load(from connection: Connection) throws(StoreError) -> Catalog {
+        let version = try connection.integer("PRAGMA schema_version")
+        let statement = try connection.prepareUncached("SELECT id, name, keying FROM __patina_tables ORDER BY name, id")
+        var known: [(id: Int64, name: String)] = []
+        var keyings: [Int64: Keying] = [:]
+        while try statement.step() {
+            if !statement.isNull(1) { known.append((statement.integer(0), statement.text(1))) }
+            guard let keying = Keying(rawValue: Int(statement.integer(2))) else {
+                throw .corrupt(message: "\(connection.name): table \(statement.integer(0)) has an unknown kind of key")
+            }
+            keyings[statement.integer(0)] = keying
+        }
+        var (tables, renamed): ([Table], [Int64: Table]) = ([], [:])
+        var lost: Set<Int64> = []
+        let (listing, defaults) = (try SchemaListing(connection), DefaultValues())
+        for (id, name) in known {
+            // A table that was dropped by hand keeps its records; it is as if the schema were not there yet.
+            guard let shape = try listing.shape(of: name) else {
+                lost.insert(id)
+                if let present = try connection.presentName(of: name), var shape = try listing.shape(of: present) {
+                    shape.name = name
+                    renamed[id] = Table(try describe(id, shape, connection, defaults), mayHaveTombstones: true, connection: connection)
+                }
+                continue
+            }
+            let description = try describe(id, shape, connection, defaults)
+            tables.append(Table(description, mayHaveTombstones: try hasTombstones(name, connection), connection: connection))
+        }
+        let catalog = Catalog(
+            tables: tables, keyings: keyings, dropped: try SchemaBookkeeping.readDropped(connection), schemaVersion: version)
+        (catalog.renamed, catalog.lost) = (renamed, lost)
+        try catalog.readHeld(connection)
+        return catalog
+    }
+
+    private static func hasTombstones(_ table: String, _ connection: Connection) throws(StoreError) -> Bool {
+        try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(Table.tombstoneTable(of: table))))") != 0
+    }
+
+    private static func describe(
+        _ id: Int64, _ shape: TableShape, _ connection: Connection, _ defaults: DefaultValues
+    ) throws(StoreError) -> TableDescription {
+        let storage = try HookNumbering(shape)
+        var keyColumns: [KeyColumn] = []
+        for column in shape.keyColumns {
+            keyColumns.append(KeyColumn(name: column.name, hook: storage.indexes(of: column), affinity: shape.affinity(of: column)))
+        }
+        var columns: [Column] = []
+        var recordNumbers: [Int] = []
+        let registered = try SchemaBookkeeping.readColumns(connection, table: id).map { $0.map(folded) }
+        for column in shape.replicatedColumns {
+            // A column that somebody added by hand is not replicated before a schema file declares it.
+            guard let number = registered.firstIndex(of: folded(column.name)) else { continue }
+            recordNumbers.append(number)
+            let standard = try defaults.value(of: column, in: shape)
+            columns.append(
+                Column(
+                    name: column.name, hook: storage.indexes(of: column), affinity: shape.affinity(of: column),
+                    defaultValue: standard.value == .null ? nil : standard.value, writesDefault: standard.varies,
+                    shortRecordValue: try defaults.shortRecordValue(of: column, in: shape)))
+        }
+        return TableDescription(
+            id: id, name: shape.name, keying: shape.keying, keyColumns: keyColumns, columns: columns, recordNumbers: recordNumbers,
+            recordColumns: registered.count, rowidName: shape.rowidName ?? "", isKeyBehindVirtual: shape.isKeyBehindVirtual)
+    }
+}
+
+extension Catalog {
+    /// Lets go of the compiled statements, so that the connection can close.
+    func dropStatements() {
+        for table in tables { table.statements.drop() }
+        // unordered: each lets go of its own
+        for table in renamed.values { table.statements.drop() }
+    }
+}
+
+extension Catalog: ReplicatedTables {
+    func replicatedName(of name: String) -> String? { table(named: name)?.name }
+    func isKnownAsDropped(table: String) -> Bool { dropped.contains(DroppedName(table: table)) }
+}

@@ -1,0 +1,3 @@
+// These modules were released as part of PatinaStore, so importing it has to provide them.
+@_exported import PatinaSQLite
+@_exported import PatinaSchema

@@ -1,0 +1,114 @@
+import CSQLite
+import PatinaCore
+
+/// An empty database with a schema, of which many databases in memory are begun as copies: opening a copy neither compiles schema files nor
+/// examines tables. For simulations, which open thousands.
+///
+/// A copy that is begun this way holds what `Store.init` and `applySchema` would have made, with two exceptions: it has no guards against
+/// other programs (none can get at memory), and its pages are smaller.
+public final class StoreTemplate: Sendable {
+    /// The pages.
+    let image: [UInt8]
+    /// Those that `SharedPages` begin with: opened once, by an actor whose name is to be put in at these offsets. They lack the view
+    /// `__patina_unapplied`, which is a fifth of what SQLite has to parse for each copy.
+    let opened: (bytes: [UInt8], actorPlaces: [Int])
+    /// In ascending order of name.
+    let tables: [TableDescription]
+    let keyings: [Int64: Keying]
+    /// SQLite's own counter of schema changes in the image.
+    let schemaVersion: Int64
+
+    init(
+        image: [UInt8], opened: (bytes: [UInt8], actorPlaces: [Int]), tables: [TableDescription], keyings: [Int64: Keying],
+        schemaVersion: Int64
+    ) {
+        self.image = image
+        self.opened = opened
+        self.tables = tables
+        self.keyings = keyings
+        self.schemaVersion = schemaVersion
+    }
+
+    /// The replicated tables, in ascending order.
+    public var tableNames: [String] { tables.map(\.name) }
+
+    /// Makes an untouched copy the database of an actor, opened for the first time. False when it was opened before.
+    static func begin(_ connection: Connection, as actor: ActorID) throws(StoreError) -> Bool {
+        try connection.statement(.begin).run()
+        do throws(StoreError) {
+            let isUntouched = try Bookkeeping.readMeta(connection, "generation") == 0
+            if isUntouched {
+                let name = try connection.prepareUncached("UPDATE __patina_sites SET actor = ?1")
+                try name.bind(1, blob: actor.bytes)
+                try name.run()
+                try Bookkeeping.writeMeta(connection, "generation", 1)
+            }
+            try connection.statement(.commit).run()
+            return isUntouched
+        } catch {
+            connection.rollBack()
+            throw error
+        }
+    }
+}
+
+/// Keeps the content of an in-memory database alive while no store has it open: the simulator's disk that survives a crash.
+public final class MemoryAnchor {
+    /// The file below the connections. Nil once it is closed.
+    private var file: UnsafeMutablePointer<sqlite3_file>?
+    /// For `StoreOptions.pages`; nil where SQLite has the content from the start.
+    package private(set) var pages: SharedPages?
+
+    /// SQLite reads so much of a database as soon as it is opened, to learn the size of its pages.
+    private static let headerBytes = 100
+
+    /// Holds the database of that name, which may be empty yet.
+    /// - Parameter template: what a database that is empty begins with.
+    public convenience init(name: String, template: StoreTemplate? = nil) throws(StoreError) {
+        try self.init(name: name, content: template?.image[...])
+    }
+
+    /// Holds a new database that shares its pages with the template. Each store that opens it has to be given `pages`, and nobody else can
+    /// open it before `Store.makeReader`.
+    package convenience init(name: String, sharing template: StoreTemplate) throws(StoreError) {
+        try self.init(name: name, content: template.opened.bytes.prefix(Self.headerBytes))
+        pages = SharedPages(template)
+    }
+
+    private init(name: String, content: ArraySlice<UInt8>?) throws(StoreError) {
+        SQLiteLibrary.prepare()
+        guard let memory = sqlite3_vfs_find("memdb"), let open = memory.pointee.xOpen else {
+            throw .sqlite(code: SQLITE_ERROR, message: "this SQLite is built without databases in memory", sql: nil)
+        }
+        let raw = UnsafeMutableRawPointer.allocate(byteCount: Int(memory.pointee.szOsFile), alignment: 16)
+        let file = raw.bindMemory(to: sqlite3_file.self, capacity: 1)
+        let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_MAIN_DB
+        let code = StoreLocation.sharedMemoryName(name).withCString { open(memory, $0, file, flags, nil) }
+        guard code == SQLITE_OK else {
+            raw.deallocate()
+            throw .sqlite(code: code, message: "the memory of database \(name) cannot be had", sql: nil)
+        }
+        self.file = file
+        guard let content else { return }
+        var size: Int64 = 0
+        var filled = file.pointee.pMethods.pointee.xFileSize(file, &size)
+        if filled == SQLITE_OK, size == 0 {
+            filled = content.withUnsafeBytes { file.pointee.pMethods.pointee.xWrite(file, $0.baseAddress, Int32($0.count), 0) }
+        }
+        guard filled == SQLITE_OK else {
+            close()
+            throw .sqlite(code: filled, message: "the template of database \(name) cannot be copied", sql: nil)
+        }
+    }
+
+    deinit { close() }
+
+    /// Lets the content go, unless a store has it open.
+    public func close() {
+        guard let file else { return }
+        self.file = nil
+        pages = nil
+        _ = file.pointee.pMethods.pointee.xClose(file)
+        UnsafeMutableRawPointer(file).deallocate()
+    }
+}

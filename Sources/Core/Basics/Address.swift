@@ -94,7 +94,9 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
     }
 
     @inlinable
-    public static func == (left: Address, right: Address) -> Bool { left.low == right.low && left.port == right.port && left.high == right.high }
+    public static func == (left: Address, right: Address) -> Bool {
+        left.low == right.low && left.port == right.port && left.high == right.high
+    }
 
     @inlinable
     public static func < (left: Address, right: Address) -> Bool {

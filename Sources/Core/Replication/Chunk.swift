@@ -54,7 +54,10 @@ public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
     public var isComplete: Bool { sequences == 0...lastSequence }
 
     @inlinable
-    public static func == (left: ChunkID, right: ChunkID) -> Bool { left.version == right.version && left.actor == right.actor && left.sequences == right.sequences && left.lastSequence == right.lastSequence }
+    public static func == (left: ChunkID, right: ChunkID) -> Bool {
+        left.version == right.version && left.actor == right.actor && left.sequences == right.sequences
+            && left.lastSequence == right.lastSequence
+    }
 
     @inlinable
     public static func < (left: ChunkID, right: ChunkID) -> Bool {

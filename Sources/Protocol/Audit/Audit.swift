@@ -382,7 +382,9 @@ extension Audit {
             }
             var question = survey.question
             let differing = Set(answer.ranges.map(\.index))
-            for index in question.ranges.indices where differing.contains(index) { question.ranges[index].digest = AuditRange.unknownDigest }
+            for index in question.ranges.indices where differing.contains(index) {
+                question.ranges[index].digest = AuditRange.unknownDigest
+            }
             step = .comparing(survey, answer)
             return askStore(.examine(question))
         case .voting(let question, let answer?):

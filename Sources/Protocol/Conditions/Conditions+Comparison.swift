@@ -56,7 +56,9 @@ extension Conditions {
     /// Stamps or actors that one message takes.
     private var stampLimit: Int { max(1, min(ConditionMessage.itemLimit, (min(Self.answerBytes, limits.messageBytes) - 512) / 34)) }
 
-    mutating func answer(sums theirs: [UInt32], of asker: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
+    mutating func answer(
+        sums theirs: [UInt32], of asker: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink
+    ) {
         let bits = theirs.count.trailingZeroBitCount
         let ours = sums(bits: bits)
         guard ours != theirs else { return }
@@ -98,7 +100,8 @@ extension Conditions {
         give(later, to: peer, now: now, context: context, into: &effects)
     }
 
-    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
+    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: ConditionContext, into effects: inout some EffectSink)
+    {
         var items: [ConditionItem] = []
         var room = min(Self.answerBytes, limits.messageBytes) - ConditionMessage.headBytes
         for member in members {

@@ -69,7 +69,8 @@ struct Confirmations: Sendable {
     ///   - members: all that are remembered.
     ///   - unheard: members of an earlier run that have not been heard of in this one.
     mutating func begin(
-        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant, into effects: inout some EffectSink
+        _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant,
+        into effects: inout some EffectSink
     ) {
         let region = configuration.attributes.region
         let others = members.filter { member in

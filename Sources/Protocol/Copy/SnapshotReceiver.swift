@@ -150,7 +150,8 @@ struct SnapshotReceiver: Sendable {
 
     // MARK: Frames from the sender
 
-    mutating func received(_ frame: CopyFrame, on id: SessionID, now: Instant, into actions: inout [SnapshotAction]) throws(MalformedInput) {
+    mutating func received(_ frame: CopyFrame, on id: SessionID, now: Instant, into actions: inout [SnapshotAction]) throws(MalformedInput)
+    {
         guard session == id else { throw MalformedInput("unexpected frame") }
         switch (phase, frame) {
         // The sender may not have noticed yet that the earlier sessions of this transfer are broken.
@@ -234,7 +235,8 @@ struct SnapshotReceiver: Sendable {
     /// Called for every client session that ends.
     ///
     /// - Parameter isComplete: the session neither broke nor was refused.
-    mutating func sessionEnded(_ id: SessionID, with server: ActorID, isComplete: Bool, now: Instant, into actions: inout [SnapshotAction]) {
+    mutating func sessionEnded(_ id: SessionID, with server: ActorID, isComplete: Bool, now: Instant, into actions: inout [SnapshotAction])
+    {
         if session == id {
             phase = .idle
             // A received part is kept for the next session with the sender.

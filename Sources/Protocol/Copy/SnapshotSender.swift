@@ -88,7 +88,9 @@ struct SnapshotSender: Sendable {
 
     /// A receiver has closed its session normally. A snapshot that cannot serve another receiver is dropped to make way for the next.
     mutating func sessionFinished(_ session: SessionID, into actions: inout [SnapshotAction]) {
-        guard let index = index(of: session), clients.remove(at: index).transfer?.isOver == true, snapshot?.pace.kept ?? 0 > 0 else { return }
+        guard let index = index(of: session), clients.remove(at: index).transfer?.isOver == true, snapshot?.pace.kept ?? 0 > 0 else {
+            return
+        }
         dropSnapshot(into: &actions)
         startNextTask(into: &actions)
     }

@@ -16,7 +16,9 @@ struct CloneDetector: Sendable {
     /// Examines a claim about this node's own actor.
     mutating func observe(_ claim: MemberClaim, own: MemberRecord) {
         guard claim.record.address != own.address, claim.record.generation >= own.generation else { return }
-        if let life = (try? MemberAttributes(bytes: claim.attributes))?.life { candidate = Membership.Twin(record: claim.record, life: life) }
+        if let life = (try? MemberAttributes(bytes: claim.attributes))?.life {
+            candidate = Membership.Twin(record: claim.record, life: life)
+        }
         if claim.record.generation > own.generation { takeovers += 1 }
     }
 

@@ -98,7 +98,9 @@ struct Crowd: Sendable {
     }
 
     /// Handles the link field of a packet from `peer`, and returns the link field for the reply.
-    mutating func linkReceived(_ field: ListDifference.Link, from peer: MemberRecord, among members: MemberTable, now: Instant) -> ListDifference.Link {
+    mutating func linkReceived(_ field: ListDifference.Link, from peer: MemberRecord, among members: MemberTable, now: Instant)
+        -> ListDifference.Link
+    {
         guard field == .asked else {
             if let index = links.firstIndex(where: { $0.peer == peer }), field == .granted || links[index].isGranted {
                 links[index].isGranted = true
@@ -112,7 +114,8 @@ struct Crowd: Sendable {
         else { return .none }
         links.removeAll { $0.place == place }
         guard links.count(where: { !$0.isParent }) < Self.childrenLimit else { return .none }
-        links.append(Link(place: place, peer: peer, isParent: false, isGranted: true, skipped: arrivals.count, expires: now + Self.linkLifetime))
+        links.append(
+            Link(place: place, peer: peer, isParent: false, isGranted: true, skipped: arrivals.count, expires: now + Self.linkLifetime))
         return .granted
     }
 }

@@ -93,7 +93,9 @@ struct Discovery: Sendable {
     }
 
     /// Appends up to `count` distinct candidates that are not in `addresses` yet.
-    private static func sample(_ candidates: [Address], _ count: Int, except own: Address, into addresses: inout [Address], random: inout Random) {
+    private static func sample(
+        _ candidates: [Address], _ count: Int, except own: Address, into addresses: inout [Address], random: inout Random
+    ) {
         var rest = candidates
         var wanted = count
         while wanted > 0, !rest.isEmpty {

@@ -70,7 +70,9 @@ extension Membership {
             guard crowd.isAsking else { return }
             crowd.dropStaleLinks(among: members, now: now)
             // The parent that an offer named does not answer.
-            guard !crowd.hasParent, let place = prober.recentSenders.first.flatMap({ members.place(of: $0) }), isLinkable(place) else { return }
+            guard !crowd.hasParent, let place = prober.recentSenders.first.flatMap({ members.place(of: $0) }), isLinkable(place) else {
+                return
+            }
             return reconcile(with: members[place].record, now: now, into: &outputs)
         }
         crowd.offers = 0

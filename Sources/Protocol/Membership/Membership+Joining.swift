@@ -88,7 +88,9 @@ extension Membership {
         send(.compare(view, attributes: attributesView), to: peer.address, reliably: true, into: &outputs)
     }
 
-    private mutating func exchangeDelay() -> Duration { ExchangeSchedule.delay(period: configuration.exchangePeriod, random: &timingRandom) }
+    private mutating func exchangeDelay() -> Duration {
+        ExchangeSchedule.delay(period: configuration.exchangePeriod, random: &timingRandom)
+    }
 
     // MARK: Leaving and returning
 

@@ -26,7 +26,9 @@ struct Pace: Sendable {
     static func saysBehind(_ incarnation: UInt64) -> Bool { incarnation > 0 && incarnation % step == 0 }
 
     /// The next incarnation of a member of a large cluster. It advertises whether this node is behind.
-    func incarnation(after current: UInt64) -> UInt64 { strain > Self.strainOfLateness ? (current / Self.step + 1) * Self.step : current + 1 }
+    func incarnation(after current: UInt64) -> UInt64 {
+        strain > Self.strainOfLateness ? (current / Self.step + 1) * Self.step : current + 1
+    }
 
     /// Records how late a probe period ended. The threshold is low because a node that gets less gossip is only slightly late, even if the
     /// full load would overwhelm it again.

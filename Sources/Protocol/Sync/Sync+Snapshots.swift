@@ -7,7 +7,9 @@ extension Sync {
     var settleTime: Duration { usesSnapshots && isNewcomer && nextNumber == 0 ? .zero : configuration.settleTime }
 
     /// Called when a client session could request more versions. Returns true if it must not, because a snapshot takes their place.
-    mutating func switchToSnapshot(at index: Int, needs: SyncNeeds, now: Instant, context: NodeContext, into outputs: inout [Output]) -> Bool {
+    mutating func switchToSnapshot(at index: Int, needs: SyncNeeds, now: Instant, context: NodeContext, into outputs: inout [Output])
+        -> Bool
+    {
         if snapshotReceiver.excludesVersions {
             finish(at: index, restFor: .zero, now: now, into: &outputs)
             return true
@@ -25,13 +27,17 @@ extension Sync {
         return isPreferred
     }
 
-    mutating func clientReceived(snapshot frame: CopyFrame, on id: SessionID, now: Instant, into outputs: inout [Output]) throws(MalformedInput) {
+    mutating func clientReceived(snapshot frame: CopyFrame, on id: SessionID, now: Instant, into outputs: inout [Output])
+        throws(MalformedInput)
+    {
         var actions: [SnapshotAction] = []
         try snapshotReceiver.received(frame, on: id, now: now, into: &actions)
         perform(actions, now: now, into: &outputs)
     }
 
-    mutating func serverReceived(snapshot frame: CopyFrame, at index: Int, now: Instant, into outputs: inout [Output]) throws(MalformedInput) {
+    mutating func serverReceived(snapshot frame: CopyFrame, at index: Int, now: Instant, into outputs: inout [Output])
+        throws(MalformedInput)
+    {
         var actions: [SnapshotAction] = []
         let (id, client) = (served[index].id, served[index].client)
         switch (served[index].state, frame) {

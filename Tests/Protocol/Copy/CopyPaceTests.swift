@@ -56,7 +56,9 @@ import Testing
         for number in UInt64(0)..<2 { _ = try pair.askAsAnother(number) }
         for _ in 0..<3 { pair.talk() }
         #expect(pair.news.last == .declined(reason: "\(Sample.address(1)) gives copies to others"))
-        #expect(pair.taker.sync.snapshotReceiver.notBefore <= pair.taker.now + CopyLimits.busyPause && pair.taker.sync.snapshotReceiver.tried.isEmpty)
+        #expect(
+            pair.taker.sync.snapshotReceiver.notBefore <= pair.taker.now + CopyLimits.busyPause
+                && pair.taker.sync.snapshotReceiver.tried.isEmpty)
     }
 
     @Test("copy: a taker earns time by what it has taken, but none for taking nothing")

@@ -31,8 +31,8 @@ extension Subscriptions {
         }
         // A plan takes each word for a table that could be one: `SELECT 1 AS x` would be followed only where there is an x.
         let schema = evaluator.schema
-        let views = schema.views.filter { rights.mayFollow($0.key) }
-        guard QueryText(query.sql).mentioned(of: schema.tables, views: views).contains(where: rights.mayFollow) else {
+        let views = schema.views.filter { rights.maySubscribe($0.key) }
+        guard QueryText(query.sql).mentioned(of: schema.tables, views: views).contains(where: rights.maySubscribe) else {
             throw .query(Self.withoutTables)
         }
     }
@@ -55,7 +55,7 @@ extension Subscriptions {
 
     /// As `follow`.
     package func follow(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
-        guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return follow(table, sink) }
+        guard let rights = bearer?.rights, !rights.followsEverything, !rights.maySubscribe(table) else { return follow(table, sink) }
         sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
         return nil
     }
@@ -77,12 +77,12 @@ extension Rights {
             switch part {
             case .position: shown.append((part, end))
             case .missing(let tables, let id):
-                let own = tables.filter(mayFollow)
+                let own = tables.filter(maySubscribe)
                 guard !own.isEmpty else { continue }
                 commit = id
                 shown.append((.missing(tables: own, id: id), end))
             case .changes(let events):
-                var own = events.filter { mayFollow($0.table.name) }
+                var own = events.filter { maySubscribe($0.table.name) }
                 guard let last = commit ?? own.last?.id, !own.isEmpty else { continue }
                 for index in own.indices { own[index].commit = last }
                 shown.append((.changes(own), end))

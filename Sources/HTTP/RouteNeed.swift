@@ -25,7 +25,7 @@ enum RouteNeed: String {
     /// The same for tables that a request names outside of SQL. Whether they exist makes no difference.
     func refusal(of rights: Rights, tables: [String]) -> Response? {
         guard !(self == .follow ? rights.followsEverything : rights.readsEverything) else { return nil }
-        let lacking = tables.first { !(self == .follow ? rights.mayFollow($0) : rights.mayRead($0)) }
+        let lacking = tables.first { !(self == .follow ? rights.maySubscribe($0) : rights.mayRead($0)) }
         return lacking.map { .error(403, "the token \(rights.name) lacks the right \(rawValue) for \($0.prefix(255))") }
     }
 }

@@ -41,7 +41,7 @@ extension Backup {
                     try inStore { () throws(StoreError) in _ = try KeptFiles.moveLog(of: database) }
                     CopyFile.remove(database)
                     try CopyFile.rename(partial, to: database, replacing: true)
-                    DatabaseFiles.giveToFolder(database)
+                    DatabaseFiles.inheritDirectoryOwner(database)
                 }
             } catch {
                 CopyFile.remove(partial)
@@ -76,7 +76,7 @@ extension Backup {
             try connection.checkLogPageSize()
             guard try DatabaseOrigin(connection) == .corrosion else { return backup }
             connection.close()
-            _ = try CorrosionImport.run(backup, to: imported, TakeOverSettings())
+            _ = try CorrosionImport.run(backup, to: imported, ImportSettings())
             return imported
         }
         try copy(.file(source), to: path, progressed)

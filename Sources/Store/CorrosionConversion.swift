@@ -5,7 +5,7 @@ struct CorrosionConversion {
     /// The path of the working copy.
     let path: String
     let survey: CorrosionSurvey
-    let pace: TakeOverPace
+    let progress: ImportProgress
 
     /// The page cache size for the working copy.
     private static let cacheKiB = 32 << 10
@@ -23,7 +23,7 @@ struct CorrosionConversion {
         try store.reloadMemory()
         if hasBuffered {
             var buffered = BufferedImport(store.replica) { (chunks) throws(StoreError) in _ = try store.apply(chunks, []) }
-            try buffered.run(pace)
+            try buffered.run(progress)
             try store.writePostponedRanges()
         }
         try change(store) { () throws(StoreError) in
@@ -34,7 +34,7 @@ struct CorrosionConversion {
             if survey.isUnclean, survey.actor != nil { try Bookkeeping.writeMeta(store.connection, Bookkeeping.restoredKey, 1) }
         }
         store.close()
-        pace.say("giving free pages back")
+        progress.report("releasing free pages")
         let file = try Connection.beside(.file(path))
         defer { file.close() }
         try file.execute("PRAGMA incremental_vacuum")
@@ -58,31 +58,31 @@ struct CorrosionConversion {
         let connection = store.connection
         // The layout is read again, because Corrosion may have written since the survey.
         let layout = try CorrosionLayout(connection, name: survey.path)
-        let books = try CorrosionBooks(layout, own: store.actor)
-        for writer in books.actors { _ = try store.replica.sites.makeOrdinal(of: writer, connection) }
+        let bookkeeping = try CorrosionBookkeeping(layout, own: store.actor)
+        for writer in bookkeeping.actors { _ = try store.replica.sites.makeOrdinal(of: writer, connection) }
         try connection.guardingLater { () throws(StoreError) in
             for table in layout.tables { try SchemaEditor(store.replica).makeReplicated(table.shape) }
         }
         try store.replica.reloadCatalog()
-        var versions = try ImportedVersions(store.replica, complete: books.complete)
+        var versions = try ImportedVersions(store.replica, complete: bookkeeping.complete)
         for source in layout.tables {
-            guard let table = store.catalog.table(named: source.shape.name) else { preconditionFailure("it was made replicated") }
-            pace.begin("taking over table \(table.name)")
-            let counts = try CorrosionRows(layout: layout, table: source, sites: books.sites).read { (row) throws(StoreError) in
-                pace.advance()
+            guard let table = store.catalog.table(named: source.shape.name) else { preconditionFailure("the table was just made replicated") }
+            progress.begin("importing table \(table.name)")
+            let counts = try CorrosionRows(layout: layout, table: source, sites: bookkeeping.sites).read { (row) throws(StoreError) in
+                progress.advance()
                 try versions.add(row, to: table)
             }
             if counts.deletionsWithoutKey > 0 { try Bookkeeping.writeMeta(connection, HashedKey.metaKey, 1) }
         }
-        try versions.finish(isUnclean: survey.isUnclean && survey.actor != nil, pace)
+        try versions.finish(isUnclean: survey.isUnclean && survey.actor != nil, progress)
         for (site, complete) in versions.complete.enumerated() {
             for range in complete.ranges { try Bookkeeping.writeRange(connection, site: site, range) }
         }
         let head = versions.complete[store.replica.ownSite].max ?? 0
         try Bookkeeping.writeMeta(connection, "folded", Bookkeeping.versionID(store.replica.ownSite, head))
-        try Bookkeeping.writeMembers(connection, books.members, over: nil)
-        if let cluster = books.clusterID { try Bookkeeping.writeMeta(connection, ClusterChoice.key, Int64(cluster)) }
-        let hasBuffered = try layout.has("__corro_buffered_changes") && books.partialVersions > 0
+        try Bookkeeping.writeMembers(connection, bookkeeping.members, over: nil)
+        if let cluster = bookkeeping.clusterID { try Bookkeeping.writeMeta(connection, ClusterChoice.key, Int64(cluster)) }
+        let hasBuffered = try layout.has("__corro_buffered_changes") && bookkeeping.partialVersions > 0
         let kept = BufferedImport.tables.map(quotedText).joined(separator: ", ")
         try connection.dropAll(where: "(\(CorrosionTables.condition)) AND tbl_name NOT IN (\(kept))")
         return hasBuffered

@@ -19,11 +19,11 @@ struct ExistingDatabase {
         origin = try DatabaseOrigin(connection)
         guard origin == .corrosion, options.takesOverCorrosion else { return }
         try checkEncoding()
-        if let reason = try CorrosionImport.whyRowsAlone(connection, path: path) {
+        if let reason = try CorrosionImport.reasonToSkipHistory(connection, path: path) {
             notes.append("\(path) is a database of Corrosion whose history cannot be kept, nor a way back: \(reason)")
             return
         }
-        _ = try CorrosionImport.takeOver(connection, path: path, options.takeOver ?? TakeOverSettings())
+        _ = try CorrosionImport.takeOver(connection, path: path, options.takeOver ?? ImportSettings())
         origin = .patina
         notes.append(
             "\(path) was a database of Corrosion and is taken over. The way back is \(CorrosionImport.keptPath(of: path)): remove it "

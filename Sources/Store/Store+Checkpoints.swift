@@ -28,8 +28,8 @@ extension Store {
     /// written since that it would take long: then that is for the `Checkpointer` again.
     public func finishCheckpoint() throws(StoreError) -> Checkpointer.Outcome {
         try checkUsable()
-        if let index = LogIndex(connection) {
-            let outcome = Checkpointer.Outcome(logPages: Int(index.frames), waitingPages: Int(index.frames) - Int(index.moved))
+        if let index = WALIndex(connection) {
+            let outcome = Checkpointer.Outcome(logPages: Int(index.frames), waitingPages: Int(index.frames) - Int(index.backfilled))
             guard outcome.isLeftToWriter else { return outcome }
         }
         do throws(StoreError) {
@@ -41,7 +41,7 @@ extension Store {
     }
 
     func moveLog() throws(StoreError) -> Checkpointer.Outcome {
-        try connection.checkpoint(noting: replica.numbers.reservation, index: LogIndex(connection), options.synchronous, files.pages)
+        try connection.checkpoint(noting: replica.numbers.reservation, index: WALIndex(connection), options.synchronous, files.pages)
     }
 
     /// Right after a commit, where nobody else moves the log. The transaction has succeeded, whatever comes of it; what failed is tried
@@ -56,6 +56,6 @@ extension Store {
     func moveLogAtEnd() {
         guard failure == nil, replica.numbers.reservation != nil, !connection.isInTransaction else { return }
         _ = try? moveLog()
-        if !connection.hasRoomForLog { connection.leaveLog() }
+        if !connection.hasRoomForLog { connection.disableCheckpointOnClose() }
     }
 }

@@ -86,11 +86,11 @@ public final class Store: TransactionOwner {
         defer { withExtendedLifetime(lock) {} }
         if case .file(let path) = location {
             lock = try DatabaseLock(path: path)
-            try DatabaseFiles.takeOverLog(of: path)
+            try DatabaseFiles.removeForeignWAL(of: path)
             try KeptFiles.prepareBeginning(of: path)
         }
         let connection = try Connection(
-            location, readOnly: false, userStatementLimit: options.scale.writerStatements, joinsLogWrites: options.joinsLogWrites)
+            location, readOnly: false, userStatementLimit: options.scale.writerStatements, coalescesWALWrites: options.coalescesWALWrites)
         let context = CaptureContext(
             connection: connection.handle, limits: options.limits, largestTransaction: options.largestTransaction)
         let isEmpty: Bool
@@ -140,7 +140,7 @@ public final class Store: TransactionOwner {
         } catch {
             fileLock?.release()
             // Where there was no room, moving the log would use up what is kept for another try.
-            connection.leaveLog()
+            connection.disableCheckpointOnClose()
             connection.close()
             throw error
         }

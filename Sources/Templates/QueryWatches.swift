@@ -17,7 +17,7 @@ final class WatchingDatabase: TemplateDatabase {
     /// The statements stay in memory with their watches, so they count against the rendering that asks them.
     private var statementReceipts: [MemoryReceipt] = []
     /// Why queries of the last rendering are not followed.
-    private(set) var unfollowed: [String] = []
+    private(set) var uncapturedTables: [String] = []
 
     init(_ client: AgentClient, _ bell: TemplateBell) {
         var client = client
@@ -34,7 +34,7 @@ final class WatchingDatabase: TemplateDatabase {
 
     func beginRendering() {
         used = []
-        unfollowed = []
+        uncapturedTables = []
     }
 
     /// Forgets queries that the last rendering did not ask.
@@ -61,7 +61,7 @@ final class WatchingDatabase: TemplateDatabase {
                 guard !error.isTemporary else { throw error }
                 // Some queries can be asked and not followed; what is wrong with the others, the agent says better when they are asked.
                 let rows = try plain.rows(of: statement, within: budget)
-                unfollowed.append("changes of this query are not noticed: \(error.description) (\(statement.sql))")
+                uncapturedTables.append("changes of this query are not noticed: \(error.description) (\(statement.sql))")
                 return rows
             }
         }

@@ -83,7 +83,7 @@ public final class TemplateWorker: Sendable {
                 defer { database.endRendering() }
                 let text = try renderer.render(from: database) { [report] in report(.printed($0)) }
                 for warning in renderer.warnings { say(.warned(warning)) }
-                if !database.unfollowed.isEmpty { say(.warned(database.unfollowed.joined(separator: "\n"))) }
+                if !database.uncapturedTables.isEmpty { say(.warned(database.uncapturedTables.joined(separator: "\n"))) }
                 gate.end()
                 try publish(text, &output)
                 pause = Self.pauses.lowerBound

@@ -46,7 +46,7 @@ struct ImportCorrosion: ParsableCommand {
         let isTold = !dryRun && !format.isChosen
         let survey: CorrosionSurvey
         do {
-            let settings = TakeOverSettings(
+            let settings = ImportSettings(
                 schema: try SchemaFiles.load(configured?.schemaPaths ?? []), allowsDestruction: configured?.allowDestructiveSchema ?? false
             ) { sentence in
                 guard isTold else { return ProgressLine.show(sentence) }

@@ -22,7 +22,7 @@ struct CrashPointTests {
 
     @Test("crash points: nor does a log break that is written in one piece", arguments: Synchronous.allCases)
     func joinedLogWrites(synchronous: Synchronous) throws {
-        let workload = try CrashWorkload(synchronous: synchronous, joinsLogWrites: true, steps: 80, seed: 7)
+        let workload = try CrashWorkload(synchronous: synchronous, coalescesWALWrites: true, steps: 80, seed: 7)
         let piecemeal = try CrashWorkload(synchronous: synchronous, steps: 80, seed: 7)
         #expect(workload.states.map(\.content) == piecemeal.states.map(\.content))
         #expect(workload.operations.count < piecemeal.operations.count * 3 / 4)
@@ -31,8 +31,8 @@ struct CrashPointTests {
     }
 
     @Test("crash points: nor do pages harm that reach the log before their transaction ends, or is taken back", arguments: [true, false])
-    func spilledPages(joinsLogWrites: Bool) throws {
-        let workload = try CrashWorkload(synchronous: .normal, joinsLogWrites: joinsLogWrites, spills: true, steps: 80, seed: 7)
+    func spilledPages(coalescesWALWrites: Bool) throws {
+        let workload = try CrashWorkload(synchronous: .normal, coalescesWALWrites: coalescesWALWrites, spills: true, steps: 80, seed: 7)
         let violations = workload.judge(points: Self.points / 4, seed: 11)
         #expect(violations.isEmpty, "\(violations.count) violations; first: \(violations.first ?? "")")
     }

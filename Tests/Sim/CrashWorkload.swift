@@ -22,7 +22,7 @@ struct CrashWorkload {
     private(set) var operations: [DiskOperation] = []
     private(set) var states: [State] = []
     private let reserves: Bool
-    private let joinsLogWrites: Bool
+    private let coalescesWALWrites: Bool
     private let notedOnly: Bool
     private let spills: Bool
     private var random: Random
@@ -40,18 +40,18 @@ struct CrashWorkload {
         """
 
     /// - Parameters:
-    ///   - joinsLogWrites: the store writes its log by way of a `LogWriterVFS`, as it does to files.
+    ///   - joinsLogWrites: the store writes its log by way of a `WALWriterVFS`, as it does to files.
     ///   - notedOnly: nobody moves the log but the store, which notes how far.
     ///   - spills: the store has room for a few pages, so that many reach the log before their transaction ends. Some transactions are
     ///     taken back then, and another program commits after them.
     init(
-        synchronous: Synchronous, reserves: Bool = true, joinsLogWrites: Bool = false, notedOnly: Bool = false, spills: Bool = false,
+        synchronous: Synchronous, reserves: Bool = true, coalescesWALWrites: Bool = false, notedOnly: Bool = false, spills: Bool = false,
         steps: Int, seed: UInt64
     ) throws {
         self.spills = spills
         self.notedOnly = notedOnly
         self.synchronous = synchronous
-        self.joinsLogWrites = joinsLogWrites
+        self.coalescesWALWrites = coalescesWALWrites
         self.reserves = reserves
         random = Random(seed: seed)
         try record(steps: steps)
@@ -60,7 +60,7 @@ struct CrashWorkload {
     static func disk() -> SimulatedDisk { SimulatedDisk(random: Random(seed: 1)) { 1_780_000_000_000_000_000 } }
 
     /// - Parameter front: the VFS to go through, instead of the disk's own.
-    func open(_ disk: SimulatedDisk, front: LogWriterVFS? = nil) throws -> Store {
+    func open(_ disk: SimulatedDisk, front: WALWriterVFS? = nil) throws -> Store {
         var options = StoreOptions()
         options.simulated = true
         options.synchronous = synchronous
@@ -87,7 +87,7 @@ struct CrashWorkload {
         let peer = try Store(.memory(name: "\(disk.vfsName)-peer"), options: peerOptions)
         defer { peer.close() }
         _ = try peer.applySchema([SchemaFile(path: "s", text: Self.schema)])
-        let front = joinsLogWrites ? LogWriterVFS(below: disk.vfsName) : nil
+        let front = coalescesWALWrites ? WALWriterVFS(below: disk.vfsName) : nil
         defer { withExtendedLifetime(front) {} }
         var store = try open(disk, front: front)
         defer { store.close() }

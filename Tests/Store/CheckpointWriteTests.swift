@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaStore
 
 @Suite struct CheckpointWriteTests {
-    private typealias Counter = FileFront<(writes: Int, refused: Int)>
+    private typealias Counter = FileShim<(writes: Int, refused: Int)>
     private static let rows =
         "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 100) SELECT i, zeroblob(3000) FROM s"
 
@@ -44,7 +44,7 @@ import Testing
         }
         var refused = 1
         while try checkpoint(store, refusing: refused).writes >= refused {
-            #expect(LogIndex(store.connection)?.moved == 0)
+            #expect(WALIndex(store.connection)?.backfilled == 0)
             refused += 1
         }
         #expect(refused > 80)

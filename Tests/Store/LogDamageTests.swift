@@ -175,7 +175,7 @@ struct LogDamageTests {
                 #expect(throws: StoreError.self) {
                     try store.run("UPDATE t SET v = randomblob(3000)", "SELECT abs(-9223372036854775807 - 1)")
                 }
-                #expect(LogIndex(store.connection)?.frames == 0)
+                #expect(WALIndex(store.connection)?.frames == 0)
             }
             for number in 1...40 / turn { try store.run("UPDATE t SET v = randomblob(3000) WHERE id = \(number)") }
             if turn == 1 { #expect(try checkpointer.run().waitingPages == 0) }
@@ -183,7 +183,7 @@ struct LogDamageTests {
         let killed = try files.killed()
         if midway {
             let reservation = try ReservationFile(database: killed.path, vfs: nil)
-            let index = try #require(LogIndex(store.connection))
+            let index = try #require(WALIndex(store.connection))
             try reservation.write(LogMark(salts: index.salts, frames: index.frames, isWhole: false), durably: true)
             reservation.close()
         }

@@ -11,7 +11,7 @@ struct NewerSQLTests {
     private static let schema = "CREATE TABLE t (id TEXT PRIMARY KEY NOT NULL, v); CREATE INDEX t_v ON t (v)"
 
     private func rewritten(_ sql: String, isSchema: Bool = false, version: Int32 = 3_040_001) throws -> String? {
-        try NewerCalls(Array(sql.utf8), isSchema: isSchema, version: version).map { String(decoding: $0.text, as: UTF8.self) }
+        try SQLRewriter(Array(sql.utf8), isSchema: isSchema, version: version).map { String(decoding: $0.text, as: UTF8.self) }
     }
 
     @Test(
@@ -37,9 +37,9 @@ struct NewerSQLTests {
         let store = try StoreHarness("newer-costs").store(schema: Self.schema)
         defer { store.close() }
         try store.run("INSERT INTO t VALUES ('a', json_object('b', 1) ->> 'b')")
-        #expect(!store.connection.hasNewerFunctions)
+        #expect(!store.connection.hasBackportedFunctions)
         #expect(try store.text("SELECT unistr('\\0041') FROM t") == ["A"])
-        #expect(store.connection.hasNewerFunctions == (sqlite3_libversion_number() < 3_050_000))
+        #expect(store.connection.hasBackportedFunctions == (sqlite3_libversion_number() < 3_050_000))
         #expect(JSONBReaders.areDirect == JSONBReaders.areNeeded)
     }
 
@@ -63,7 +63,7 @@ struct NewerSQLTests {
         #expect(try store.text("SELECT DISTINCT tbl, stat FROM sqlite_stat1") == ["t|1000 1"])
         store.take(try peer.run("INSERT INTO t SELECT value, value FROM generate_series(1, 500)").chunks)
         try store.replica.reloadCatalog()
-        #expect(!store.connection.isForeignlyShaped)
+        #expect(!store.connection.hasForeignTriggersOrStatistics)
         store.take(try peer.run("UPDATE t SET v = v + 1").chunks)
         var (statement, seen) = (sqlite3_next_stmt(store.connection.handle, nil), 0)
         while let found = statement {

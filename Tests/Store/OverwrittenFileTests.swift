@@ -42,8 +42,8 @@ final class OverwrittenFileTests {
         let store = try makeStore()
         defer { store.close() }
         for row in 1...18 { try store.run("INSERT INTO i VALUES (\(row), zeroblob(1000000))") }
-        let (index, log) = (try #require(LogIndex(store.connection)), try #require(store.connection.logFile))
-        let pages = (0..<index.frames).compactMap { LogHeader.readPage(log, ofFrame: Int64($0), pageBytes: index.pageBytes) }
+        let (index, log) = (try #require(WALIndex(store.connection)), try #require(store.connection.logFile))
+        let pages = (0..<index.frames).compactMap { WALHeader.readPage(log, ofFrame: Int64($0), pageBytes: index.pageBytes) }
         try #require(pages.count > 4_200)
         let wanted = [1, pages[4_061], pages[4_062], pages[pages.count - 1]]
         let found = index.frames(in: 5..<index.frames, holding: wanted)

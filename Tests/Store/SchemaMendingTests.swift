@@ -15,15 +15,15 @@ struct SchemaMendingTests {
         var (tables, refused) = (0, 0)
         for _ in 0..<100 {
             let text = table(&random)
-            let script = try SchemaScript.judge([SchemaFile(path: "s.sql", text: text)])
+            let script = try SchemaScript.validate([SchemaFile(path: "s.sql", text: text)])
             guard let before = script.tables.first else { continue }
             tables += 1
             if script.refusal == nil { continue }
             refused += 1
-            let mended = try SchemaScript.judge(script.mendedFiles)
+            let mended = try SchemaScript.validate(script.repairedFiles)
             // A generated column that depends on itself, or an index that finds no JSON in any key.
             if mended.refusal?.violations.contains(where: { Self.isHopeless($0.message) }) ?? false { continue }
-            #expect(mended.refusal == nil, "\(text)\nbecame\n\(script.mendedFiles[0].text)")
+            #expect(mended.refusal == nil, "\(text)\nbecame\n\(script.repairedFiles[0].text)")
             let after = mended.tables.first?.shape.columns.map(\.name) ?? []
             #expect(after.suffix(before.shape.columns.count) == before.shape.columns.map(\.name)[...], "\(text)")
         }

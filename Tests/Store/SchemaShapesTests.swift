@@ -16,7 +16,7 @@ struct SchemaShapesTests {
         let script = try SchemaScript(check.mended)
         #expect(script.tables.count == check.tables.count)
         // Nothing is lost on the way: the columns are still there, in their order.
-        for table in try SchemaScript.judge([SchemaFile(path: "s.sql", text: sample.text)]).tables {
+        for table in try SchemaScript.validate([SchemaFile(path: "s.sql", text: sample.text)]).tables {
             let mended = try #require(script.tables.first { $0.shape.name == table.shape.name })
             #expect(mended.shape.columns.map(\.name).suffix(table.shape.columns.count) == table.shape.columns.map(\.name)[...])
         }

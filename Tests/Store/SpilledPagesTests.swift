@@ -14,8 +14,8 @@ struct SpilledPagesTests {
     private static let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400)"
 
     /// A connection as the writing one is, with room for ten pages and a table of some hundred.
-    private func open(_ location: StoreLocation, joinsLogWrites: Bool) throws -> Connection {
-        let connection = try Connection(location, readOnly: false, userStatementLimit: 0, joinsLogWrites: joinsLogWrites)
+    private func open(_ location: StoreLocation, coalescesWALWrites: Bool) throws -> Connection {
+        let connection = try Connection(location, readOnly: false, userStatementLimit: 0, coalescesWALWrites: coalescesWALWrites)
         for setting in ["journal_mode = WAL", "wal_autocheckpoint = 0", "temp_store = MEMORY", "cache_size = 10", "cache_spill = ON"] {
             try connection.execute("PRAGMA \(setting)")
         }
@@ -36,7 +36,7 @@ struct SpilledPagesTests {
         arguments: ["VACUUM", "UPDATE t SET n = 5"])
     func takenBack(statement: String) throws {
         let files = try DatabaseFolder()
-        let connection = try open(.file(files.path), joinsLogWrites: true)
+        let connection = try open(.file(files.path), coalescesWALWrites: true)
         defer { connection.close() }
         let other = try Plain(files.path)
         try connection.execute("BEGIN IMMEDIATE")
@@ -53,9 +53,9 @@ struct SpilledPagesTests {
     @Test("spilled pages: where the disk was full for a while, a transaction is committed whole or not at all")
     func fullDisk() throws {
         let disk = SimulatedDisk(random: Random(seed: 1)) { 1_780_000_000_000_000_000 }
-        let front = try #require(LogWriterVFS(below: disk.vfsName))
+        let front = try #require(WALWriterVFS(below: disk.vfsName))
         defer { withExtendedLifetime(front) {} }
-        let connection = try open(.virtual(vfs: front.name, path: "db"), joinsLogWrites: false)
+        let connection = try open(.virtual(vfs: front.name, path: "db"), coalescesWALWrites: false)
         defer { connection.close() }
         try connection.execute("BEGIN IMMEDIATE")
         try connection.execute("UPDATE t SET n = 1 WHERE id <= 200")

@@ -110,7 +110,7 @@ final class NodeDriver: @unchecked Sendable {
         watch?.storeProblems = start.storeProblems
         address.withLock { $0 = start.node.address }
         self.cluster.withLock { $0 = cluster }
-        let notes = MemberNotes(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
+        let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
         history = MemberHistory(notes: notes, wallClock: configuration.store.wallClock)
         start.readers.source.show(notes)
         start.writer.tell { [commits] in $0.answered = { commits.ring() } }

@@ -20,14 +20,14 @@ struct MemberHistory {
     }
 
     /// For queries.
-    let notes: MemberNotes
+    let notes: MemberDetails
     private let wallClock: @Sendable () -> Int64
     /// As many as the node remembers members.
     private var entries: [ActorID: Entry] = [:]
     private var leftBehind: (reports: [MemberReport], until: Instant) = ([], .zero)
 
     /// - Parameter wallClock: nanoseconds since 1970.
-    init(notes: MemberNotes, wallClock: @escaping @Sendable () -> Int64) {
+    init(notes: MemberDetails, wallClock: @escaping @Sendable () -> Int64) {
         self.notes = notes
         self.wallClock = wallClock
     }
@@ -127,7 +127,7 @@ struct MemberHistory {
     private mutating func set(_ entry: Entry?, of actor: ActorID) {
         entries[actor] = entry
         let note = (entry?.report).map {
-            MemberNotes.Note(identity: $0.identity, incarnation: $0.member.incarnation, leastRoundTrip: $0.roundTrips.min()?.milliseconds)
+            MemberDetails.Note(identity: $0.identity, incarnation: $0.member.incarnation, leastRoundTrip: $0.roundTrips.min()?.milliseconds)
         }
         notes.set(note, of: actor)
     }

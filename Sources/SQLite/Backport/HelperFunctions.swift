@@ -6,8 +6,8 @@ import Glibc
 package enum HelperFunctions {
     /// The functions that `DateRewriter` and `SQLRewriter` insert.
     static let ofRewrittenCalls: Set<String> = [
-        DateCalls.formatFunction, DateCalls.modifierFunction, DateCalls.resultFunction, CalendarFunctions.floorFunction,
-        CalendarFunctions.partFunction, NewerFunctions.textFunction, NewerFunctions.validFunction,
+        DateRewriter.formatFunction, DateRewriter.modifierFunction, DateRewriter.resultFunction, CalendarFunctions.floorFunction,
+        CalendarFunctions.partFunction, BackportedFunctions.textFunction, BackportedFunctions.validFunction,
     ]
 
     /// The function that the store adds to an INSERT to generate a missing primary key.

@@ -92,9 +92,9 @@ enum TextFunctions {
     static func quote(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
         let text = sqlite3_value_type(arguments[0]) == SQLITE_TEXT ? try UnsafeRawBufferPointer.text(of: arguments[0]) : nil
         guard let shown = text?.prefix(while: { $0 != 0 }), shown.contains(where: { $0 < 32 }) else {
-            return try SideConnection.ask("quote(?1)", for: call) { (question) throws(CallFailure) in
-                try question.bind(1, .value(arguments[0]))
-                sqlite3_result_value(call, try question.answer())
+            return try SideConnection.evaluate("quote(?1)", for: call) { (evaluation) throws(CallFailure) in
+                try evaluation.bind(1, .value(arguments[0]))
+                sqlite3_result_value(call, try evaluation.answer())
             }
         }
         var result = SQLBytes(for: call)

@@ -20,7 +20,7 @@ extension Connection {
         let code = file.pointee.pMethods.pointee.xSync(file, SQLITE_SYNC_NORMAL)
         guard code == SQLITE_OK else {
             let reason = sqlite3_errstr(code).map { String(cString: $0) } ?? "error \(code)"
-            throw .sqlite(code: code, message: "\(name): cannot be made durable: \(reason)", sql: nil)
+            throw .sqlite(code: code, message: "\(name): fsync failed: \(reason)", sql: nil)
         }
     }
 }

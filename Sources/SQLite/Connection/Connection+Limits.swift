@@ -3,8 +3,8 @@ import CSQLite
 extension Connection {
     /// Runs `body` while SQLite refuses to build a value or a record of more than `bytes`.
     package func limitingValues<Result>(to bytes: Int, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
-        let former = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(clamping: bytes))
-        defer { sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, former) }
+        let previous = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(clamping: bytes))
+        defer { sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, previous) }
         return try body()
     }
 }

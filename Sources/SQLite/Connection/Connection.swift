@@ -22,13 +22,13 @@ import PatinaCore
     /// Whether replicated tables get guards against writes by other programs. False if no other program can reach the database.
     package var makesGuards = true
     /// Another program has added triggers or statistics, so a statement may have side effects or an unexpected plan.
-    package var isForeignlyShaped = false
+    package var hasForeignTriggersOrStatistics = false
     /// `ExactValues` has created a temporary trigger on this connection.
     package var mayHaveTemporaryTriggers = false
     /// Tables whose guards will be created later in one batch; nil if guards are created immediately.
     package var unguarded: [String]?
     /// `BackportedFunctions` are registered.
-    package var hasNewerFunctions = false
+    package var hasBackportedFunctions = false
     /// Returns the version that the open transaction will get; nil on connections that run no client transactions.
     package var nextVersion: (() throws(StoreError) -> UInt64)?
     /// Set on connections that run client queries. The writer calls the diagnoser itself, and only for client statements.
@@ -42,7 +42,7 @@ import PatinaCore
 
     /// Opens the database with SQLite's own functions. `Connection+Opening.swift` describes the parameters and adds the guards.
     package init(
-        unguarded location: StoreLocation, readOnly: Bool, userStatementLimit: Int, joinsLogWrites: Bool, watchesClock: Bool,
+        unguarded location: StoreLocation, readOnly: Bool, userStatementLimit: Int, coalescesWALWrites: Bool, watchesClock: Bool,
         hasLookaside: Bool
     ) throws(StoreError) {
         SQLiteLibrary.prepare()
@@ -54,7 +54,7 @@ import PatinaCore
         case .file(let file):
             path = file
             name = file
-            vfs = joinsLogWrites ? LogWriterVFS.standard?.name : TemporaryFilesVFS.standard?.name
+            vfs = coalescesWALWrites ? WALWriterVFS.standard?.name : TemporaryFilesVFS.standard?.name
             if file != ":memory:" { TemporaryFiles.note(database: file) }
             flags |= readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         case .immutable(let file):
@@ -89,7 +89,7 @@ import PatinaCore
     /// Opens a connection with SQLite's unmodified functions. Untrusted input can crash those, so the caller has to validate it first.
     package static func unguarded(_ location: StoreLocation = .file(":memory:")) throws(StoreError) -> Connection {
         try Connection(
-            unguarded: location, readOnly: false, userStatementLimit: 0, joinsLogWrites: false, watchesClock: false, hasLookaside: true)
+            unguarded: location, readOnly: false, userStatementLimit: 0, coalescesWALWrites: false, watchesClock: false, hasLookaside: true)
     }
 
     deinit { close() }
@@ -144,7 +144,7 @@ import PatinaCore
 
     package func prepareUncached(_ sql: String) throws(StoreError) -> PreparedStatement {
         let (statement, _) = try prepare(sql, persistent: true)
-        guard let statement else { preconditionFailure("an internal statement is not empty: \(sql)") }
+        guard let statement else { preconditionFailure("an internal statement must not be empty: \(sql)") }
         return statement
     }
 
@@ -152,7 +152,7 @@ import PatinaCore
     package func execute(_ sql: String) throws(StoreError) {
         do { try prepareUncached(sql).run() } catch {
             // VACUUM compiles the schema while it runs.
-            guard error.isOfLateFunctions else { throw error }
+            guard error.needsRetryWithBackports else { throw error }
             try prepareUncached(sql).run()
         }
     }
@@ -254,8 +254,8 @@ import PatinaCore
     }
 
     /// SQLITE_IOERR_SHMSIZE and SQLITE_IOERR_SHMMAP, macros that Swift does not import. `errno` is lost by the time SQLite reports them.
-    private static let noRoomForIndex = SQLITE_IOERR | 19 << 8
-    private static let noMemoryForIndex = SQLITE_IOERR | 21 << 8
+    private static let walIndexCannotGrow = SQLITE_IOERR | 19 << 8
+    private static let walIndexCannotMap = SQLITE_IOERR | 21 << 8
     /// SQLITE_CORRUPT_VTAB.
     private static let corruptContent = SQLITE_CORRUPT | 1 << 8
 
@@ -285,8 +285,8 @@ import PatinaCore
         switch code & 0xFF {
         // SQLite reports SQLITE_FULL only for ENOSPC on a write. An exceeded quota or a WAL index that cannot grow is an I/O error.
         case SQLITE_IOERR:
-            if let reason = StoreError.wantOfRoom(systemErrors) { return .sqlite(code: SQLITE_FULL, message: reason, sql: sql) }
-            return wantOfIndex(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
+            if let reason = StoreError.outOfSpaceReason(systemErrors) { return .sqlite(code: SQLITE_FULL, message: reason, sql: sql) }
+            return walIndexError(code, sql) ?? .sqlite(code: code, message: message, sql: sql)
         // A virtual table reports invalid input with this code.
         case SQLITE_CORRUPT where code == Self.corruptContent: return .sqlite(code: SQLITE_ERROR, message: message, sql: sql)
         case SQLITE_CORRUPT where code == StoreError.corruptIndexCode: return .corruptIndex(in: name, sql: sql)
@@ -299,11 +299,11 @@ import PatinaCore
         }
     }
 
-    private func wantOfIndex(_ code: Int32, _ sql: String?) -> StoreError? {
+    private func walIndexError(_ code: Int32, _ sql: String?) -> StoreError? {
         switch code {
-        case Self.noRoomForIndex:
-            .sqlite(code: SQLITE_FULL, message: "the disk is full: the write-ahead log's index has no room to grow", sql: sql)
-        case Self.noMemoryForIndex:
+        case Self.walIndexCannotGrow:
+            .sqlite(code: SQLITE_FULL, message: "the disk is full: the WAL index cannot grow", sql: sql)
+        case Self.walIndexCannotMap:
             .sqlite(code: SQLITE_NOMEM, message: "out of memory: the write-ahead log's index cannot be mapped", sql: sql)
         default: nil
         }

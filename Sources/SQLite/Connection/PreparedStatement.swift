@@ -26,7 +26,7 @@ import PatinaCore
 
     deinit { sqlite3_finalize(handle) }
 
-    // MARK: Binding. Indexes count from 1. A failure to bind is a defect of ours or a value over SQLite's size limit.
+    // MARK: Binding. Indexes count from 1. Binding fails only for a bug or a value over SQLite's size limit.
 
     @inlinable package func bind(_ index: Int32, _ value: Int64) throws(StoreError) {
         let code = sqlite3_bind_int64(handle, index, value)
@@ -80,7 +80,7 @@ import PatinaCore
     }
 
     /// Clears the bindings if `bindSparingly` has borrowed a value.
-    @inlinable package func forgetLarge() {
+    @inlinable package func clearLargeBindings() {
         guard borrowsLarge else { return }
         borrowsLarge = false
         sqlite3_clear_bindings(handle)
@@ -102,7 +102,7 @@ import PatinaCore
     }
 
     /// Clears all bindings, which releases borrowed values.
-    @inlinable package func forgetBorrowed() { sqlite3_clear_bindings(handle) }
+    @inlinable package func clearBindings() { sqlite3_clear_bindings(handle) }
 
     package func bind(_ index: Int32, blob: [UInt8]) throws(StoreError) {
         try check(blob.withUnsafeBytes { bytes in bindBlob(index, bytes) })
@@ -165,7 +165,7 @@ import PatinaCore
         sqlite3_clear_bindings(handle)
     }
 
-    // MARK: Columns of the present row. Indexes count from 0.
+    // MARK: Columns of the current row. Indexes count from 0.
 
     /// How often SQLite has recompiled the statement after a schema change.
     package var compilations: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }

@@ -42,12 +42,12 @@ package enum AllowedSQL {
 
     /// The functions of Debian's SQLite that are refused, with the reason.
     package static let refusedFunctions: [String: String] = [
-        "fts3_tokenizer": "it shows addresses of the agent's process and takes others, which SQLite then calls",
-        "fts5": "it is for programs that are linked with SQLite", "load_extension": "it loads code into the agent",
+        "fts3_tokenizer": "it reveals and accepts memory addresses, which SQLite then calls",
+        "fts5": "it is only for programs that are linked with SQLite", "load_extension": "it loads code into the agent",
         "fts5_get_locale": "it is for custom tokenizers", "fts5_locale": "it is for custom tokenizers",
-        "fts5_insttoken": "it is for programs that are linked with SQLite", "optimize": "it writes",
+        "fts5_insttoken": "it is only for programs that are linked with SQLite", "optimize": "it writes to the database",
         "rtreecheck": "it is for tests of SQLite", "rtreedepth": "it is for tests of SQLite", "rtreenode": "it is for tests of SQLite",
-        "sqlite_log": "it writes into the log of the agent's process", "sqlite_offset": "it shows where the file has a row",
+        "sqlite_log": "it writes into the log of the agent's process", "sqlite_offset": "it reveals the file offset of a row",
     ]
 
     /// The built-in virtual table modules that client connections keep. SQLite creates the `pragma_…` modules on demand, and only for
@@ -60,15 +60,15 @@ package enum AllowedSQL {
 
     /// The modules of Debian's SQLite that are removed, with the reason.
     package static let refusedModules: [String: String] = [
-        "bytecode": "it shows how statements of others are compiled", "dbstat": "it reads every page of the file",
-        "fts3tokenize": "it calls what fts3_tokenizer() was given", "fts4aux": "it shows the insides of an index",
-        "sqlite_dbpage": "it reads and writes pages of the file", "sqlite_stmt": "it shows the statements of others",
-        "tables_used": "it shows how statements of others are compiled",
+        "bytecode": "it reveals how other clients' statements are compiled", "dbstat": "it reads every page of the file",
+        "fts3tokenize": "it calls the address that was passed to fts3_tokenizer()", "fts4aux": "it reveals the internals of a full-text index",
+        "sqlite_dbpage": "it reads and writes pages of the file", "sqlite_stmt": "it reveals other clients' statements",
+        "tables_used": "it reveals how other clients' statements are compiled",
     ]
 
     static func refusalText(_ name: String) -> String {
         "the function \(name)() is not allowed: "
-            + (refusedFunctions[name] ?? "it is not among those that clients may call, which docs/reference/http-api.md names")
+            + (refusedFunctions[name] ?? "it is not among the functions that clients may call; see docs/reference/http-api.md")
     }
 
     /// The reason why a CREATE TABLE or CREATE INDEX is refused for a function that it calls, or nil. The text is scanned because SQLite

@@ -44,7 +44,7 @@ struct SQLBytes: ~Copyable {
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 
     /// Replaces a range with `new` uninitialized bytes and returns their address.
-    mutating func replace(_ part: Range<Int>, byRoomFor new: Int) throws(CallFailure) -> UnsafeMutableRawPointer {
+    mutating func replace(_ part: Range<Int>, withSpaceFor new: Int) throws(CallFailure) -> UnsafeMutableRawPointer {
         let needed = count - part.count + new
         guard needed <= limit else { throw .code(SQLITE_TOOBIG) }
         if needed > capacity || start == nil {
@@ -62,7 +62,7 @@ struct SQLBytes: ~Copyable {
 
     mutating func append(_ more: UnsafeRawBufferPointer) throws(CallFailure) {
         guard let source = more.baseAddress, more.count > 0 else { return }
-        try replace(count..<count, byRoomFor: more.count).copyMemory(from: source, byteCount: more.count)
+        try replace(count..<count, withSpaceFor: more.count).copyMemory(from: source, byteCount: more.count)
     }
 
     mutating func append(_ more: Slice<UnsafeRawBufferPointer>) throws(CallFailure) { try append(UnsafeRawBufferPointer(rebasing: more)) }
@@ -71,7 +71,7 @@ struct SQLBytes: ~Copyable {
         try append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    mutating func append(byte: UInt8) throws(CallFailure) { try replace(count..<count, byRoomFor: 1).storeBytes(of: byte, as: UInt8.self) }
+    mutating func append(byte: UInt8) throws(CallFailure) { try replace(count..<count, withSpaceFor: 1).storeBytes(of: byte, as: UInt8.self) }
 
     /// `\u001f`
     mutating func append(escaping byte: UInt8) throws(CallFailure) {

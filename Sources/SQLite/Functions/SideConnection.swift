@@ -27,7 +27,7 @@ final class SideConnection {
     }
 
     /// One evaluation of an expression.
-    struct Question {
+    struct Evaluation {
         fileprivate let statement: PreparedStatement
 
         /// - Parameter number: from 1.
@@ -53,15 +53,15 @@ final class SideConnection {
     }
 
     /// Passes a compiled expression to `body`, with the length limit of the calling connection. Calls must not be nested.
-    static func ask<Result>(
-        _ expression: String, for call: OpaquePointer?, _ body: (Question) throws(CallFailure) -> Result
+    static func evaluate<Result>(
+        _ expression: String, for call: OpaquePointer?, _ body: (Evaluation) throws(CallFailure) -> Result
     ) throws(CallFailure) -> Result {
         let statement: PreparedStatement
         do { statement = try current().statement(expression) } catch { throw failure(error) }
         defer { statement.clear() }
         let limit = sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1)
         sqlite3_limit(statement.connection.handle, SQLITE_LIMIT_LENGTH, limit)
-        return try body(Question(statement: statement))
+        return try body(Evaluation(statement: statement))
     }
 
     private static func current() throws(StoreError) -> SideConnection {

@@ -6,6 +6,6 @@ package enum WorkLimit {
     /// The error message if `size` times `steps` exceeds the limit; nil otherwise.
     package static func refusal(of name: String, bytes size: Int, times steps: Int, _ others: String) -> String? {
         if !size.multipliedReportingOverflow(by: steps).overflow, size * steps <= Self.steps { return nil }
-        return "\(name)() of \(size) bytes and \(steps) \(others) takes too long: make several of it"
+        return "\(name)() of \(size) bytes and \(steps) \(others) takes too long: split it into smaller calls"
     }
 }

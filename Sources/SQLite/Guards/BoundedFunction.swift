@@ -97,7 +97,7 @@ final class BoundedFunction {
     private func refusal(_ arguments: UnsafeBufferPointer<OpaquePointer?>) -> String? {
         if work == .letters {
             if !Self.boundsLetters || FormatWork.letters(arguments, limit: Self.letters) <= Self.letters { return nil }
-            return "\(name)() takes too long: write less at once (%c repeats letters at most \(Self.letters) times)"
+            return "\(name)() takes too long: produce less text per call (%c repeats a character at most \(Self.letters) times)"
         }
         let size = Int(sqlite3_value_bytes(arguments[0]))
         return WorkLimit.refusal(of: name, bytes: size, times: factor(arguments[1]), work == .members ? "members" : "characters")

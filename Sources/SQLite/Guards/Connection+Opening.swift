@@ -9,11 +9,11 @@ extension Connection {
     ///   - watchesClock: true to detect whether a result depends on the current time.
     ///   - hasLookaside: false saves memory. SQLite accepts this setting only before a function is defined.
     package convenience init(
-        _ location: StoreLocation, readOnly: Bool, userStatementLimit: Int, definesGuard: Bool = false, joinsLogWrites: Bool = false,
+        _ location: StoreLocation, readOnly: Bool, userStatementLimit: Int, definesGuard: Bool = false, coalescesWALWrites: Bool = false,
         watchesClock: Bool = false, hasLookaside: Bool = true
     ) throws(StoreError) {
         try self.init(
-            unguarded: location, readOnly: readOnly, userStatementLimit: userStatementLimit, joinsLogWrites: joinsLogWrites,
+            unguarded: location, readOnly: readOnly, userStatementLimit: userStatementLimit, coalescesWALWrites: coalescesWALWrites,
             watchesClock: watchesClock, hasLookaside: hasLookaside)
         try FunctionGuards.install(on: self)
         // By default Debian's SQLite overwrites every freed page with zeros, in the WAL and in the database.

@@ -7,8 +7,8 @@ extension Connection {
             let offset = sql.utf8.distance(from: sql.startIndex, to: place)
             throw .statementRefused(
                 message:
-                    "the statement has a NUL character after \(offset) bytes, where it would end for SQLite: remove it, "
-                    + "or give the value as a parameter", sql: sql)
+                    "the statement has a NUL character after \(offset) bytes, where SQLite would stop reading: remove it, or "
+                        + "pass the value as a parameter", sql: sql)
         }
         if let reason = HelperFunctions.refusal(of: sql) { throw .statementRefused(message: reason, sql: sql) }
         let (statement, rest) = try prepareForClient(sql)
@@ -24,7 +24,7 @@ extension Connection {
 
     private func prepareForClient(_ sql: String) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
         do throws(StoreError) {
-            if DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)) {
+            if DateRewriter.mayBe(in: sql), let calls = try SQLRewriter.fit(Array(sql.utf8)) {
                 // If the rewritten text does not compile, the error should refer to the original.
                 if let (statement, rest) = try? prepare(String(decoding: calls.text, as: UTF8.self), persistent: true) {
                     statement?.rewrittenCalls = calls.changes
@@ -32,7 +32,7 @@ extension Connection {
                 }
                 let written = try prepare(sql, persistent: true)
                 // The original compiles, but SQLite would return NULL for an unsupported modifier.
-                _ = try DateCalls(Array(sql.utf8))
+                _ = try DateRewriter(Array(sql.utf8))
                 return written
             }
             return try prepare(sql, persistent: true)

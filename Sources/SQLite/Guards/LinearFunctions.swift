@@ -177,7 +177,7 @@ enum LinearFunctions {
     private static func trimLong(_ call: OpaquePointer?, _ text: Bytes, _ count: Int, _ characters: Bytes, _ sides: Sides) {
         guard let interrupter = sqlite3_user_data(call).map({ Unmanaged<Interrupter>.fromOpaque($0).takeUnretainedValue() }) else { return }
         var (text, count) = (text, count)
-        var (looks, pause, isOver) = (0, 1 << 20, false)
+        var (compared, pause, isOver) = (0, 1 << 20, false)
         /// The length of the character to trim from one end; nil if there is none. The list is parsed again each time, because it may be as
         /// long as any text and an index of it would take many times that memory.
         func fitting(atEnd: Bool) -> Int? {
@@ -187,10 +187,10 @@ enum LinearFunctions {
                 next += 1
                 if start[0] >= 0xC0 { while isContinuation(next[0]) { next += 1 } }
                 let length = next - start
-                looks += length
-                if looks > pause {
-                    pause = looks + (1 << 20)
-                    isOver = looks > work || interrupter.endsStatement
+                compared += length
+                if compared > pause {
+                    pause = compared + (1 << 20)
+                    isOver = compared > work || interrupter.endsStatement
                     if isOver { return nil }
                 }
                 if length <= count, memcmp(atEnd ? text + (count - length) : text, start, length) == 0 { return length }
@@ -204,7 +204,7 @@ enum LinearFunctions {
             while let length = fitting(atEnd: true) { count -= length }
         }
         guard isOver else { return give(call, text, count) }
-        if looks <= work { return sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
-        sqlite3_result_error(call, "trim() of so many different characters takes too long: make several of it", -1)
+        if compared <= work { return sqlite3_result_error_code(call, SQLITE_INTERRUPT) }
+        sqlite3_result_error(call, "trim() with this many different characters takes too long: split it into smaller calls", -1)
     }
 }

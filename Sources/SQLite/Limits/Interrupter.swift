@@ -36,7 +36,7 @@ public final class Interrupter: Sendable {
     /// Must be called before the connection is closed.
     func invalidate() { connection.withLock { $0 = nil } }
 
-    // MARK: Functions of SQLite that run long
+    // MARK: Long-running functions
 
     /// Runs all or part of a client's statement. After an interruption, `QueryMemory` denies it large allocations, because it could
     /// otherwise call functions for minutes before SQLite next checks for the interruption.
@@ -115,17 +115,17 @@ public final class Interrupter: Sendable {
     private static func longestLiteral(_ text: UnsafeBufferPointer<UInt8>, _ quote: Unicode.Scalar) -> Int {
         guard let base = text.baseAddress else { return 0 }
         var (longest, length, isDoubled) = (0, 0, false)
-        var former: Int?
+        var previous: Int?
         var place = 0
         while place < text.count, let found = memchr(base + place, CInt(quote.value), text.count - place) {
             place = UnsafeRawPointer(found) - UnsafeRawPointer(base)
-            if let former {
-                let part = place - former - 1
+            if let previous {
+                let part = place - previous - 1
                 if part > 0 { length = isDoubled ? length + part : part }
                 isDoubled = part == 0
                 longest = max(longest, length)
             }
-            former = place
+            previous = place
             place += 1
         }
         return longest
@@ -144,6 +144,6 @@ public final class Interrupter: Sendable {
     var patternBound: String? {
         let longest = Self.patternLimit(for: longestText)
         if longest == Self.longestPattern { return nil }
-        return "a pattern may have \(longest) bytes in a statement that takes \(longestText) bytes at once, for a value or to sort"
+        return "patterns are limited to \(longest) bytes in a statement that allocates \(longestText) bytes for one value or sort"
     }
 }

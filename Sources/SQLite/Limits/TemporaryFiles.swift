@@ -68,7 +68,7 @@ public enum TemporaryFiles {
         return descriptor
     }
 
-    // MARK: Room
+    // MARK: Space
 
     package static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
         let all = used.add(count, ordering: .relaxed).newValue
@@ -76,7 +76,7 @@ public enum TemporaryFiles {
         if all > limit.load(ordering: .relaxed) {
             reason = .bound
         } else if isMemory {
-            if !QueryMemory.takeBeside(count) { reason = .memory }
+            if !QueryMemory.chargeExternal(count) { reason = .memory }
         } else {
             var status = statvfs()
             if fstatvfs(descriptor, &status) == 0, UInt64(all) > UInt64(status.f_bavail) * UInt64(status.f_frsize) { reason = .disk }
@@ -89,7 +89,7 @@ public enum TemporaryFiles {
 
     package static func give(_ count: Int, isMemory: Bool) {
         used.subtract(count, ordering: .relaxed)
-        if isMemory { QueryMemory.giveBeside(count) }
+        if isMemory { QueryMemory.releaseExternal(count) }
     }
 
     // MARK: Reasons
@@ -100,21 +100,21 @@ public enum TemporaryFiles {
         case descriptors, bound, disk, memory
 
         package var message: String {
-            let needs = "the statement sorts more than fits into memory, "
+            let needs = "the statement needs temporary files for a large sort, "
             switch self {
             case .directories:
-                return needs + "and no directory for temporary files can be written: set TMPDIR to one on a disk, or ask for less at once"
+                return needs + "but no directory for temporary files is writable: set TMPDIR to a directory on a disk, or select fewer rows"
             case .descriptors:
-                return needs + "and too many files are open for another one: try again later, or raise the limit (ulimit -n, LimitNOFILE)"
+                return needs + "but too many files are open: try again later, or raise the limit (ulimit -n, LimitNOFILE)"
             case .bound:
-                return needs + "and the temporary files of all statements together have reached their bound (perf.temporary_mb): "
-                    + "ask for less at once, add an index that has the order, or try again later"
+                return needs + "but the temporary files of all statements have reached their limit (perf.temporary_mb): select fewer rows, "
+                    + "add an index for the sort order, or try again later"
             case .disk:
-                return needs + "and the disk has too little room for temporary files: they never take more than they leave. "
-                    + "Ask for less at once, or set TMPDIR to a larger disk"
+                return needs + "but the disk has too little free space: temporary files use at most half of it. Select fewer rows, or set "
+                    + "TMPDIR to a larger disk"
             case .memory:
-                return needs + "and the only directory for temporary files is in memory, of which too little is left (perf.memory_mb): "
-                    + "set TMPDIR to one on a disk, or ask for less at once"
+                return needs + "but the only temporary directory is in memory, and the memory budget (perf.memory_mb) is exhausted: set "
+                    + "TMPDIR to a directory on a disk, or select fewer rows"
             }
         }
     }

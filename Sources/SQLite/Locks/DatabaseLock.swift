@@ -16,7 +16,7 @@ package final class DatabaseLock {
         descriptor = Self.open(path + ".lock")
         guard descriptor >= 0 else { return nil }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            throw .busy(message: "\(path): another agent has this database open; stop it, or give this one a database of its own")
+            throw .busy(message: "\(path): another agent has this database open; stop it, or give this agent a different database")
         }
     }
 

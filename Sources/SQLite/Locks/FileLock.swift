@@ -21,8 +21,8 @@ package struct FileLock {
         guard !Self.set(F_WRLCK, descriptor) else { return }
         guard errno == EAGAIN || errno == EACCES else { return nil }
         throw .busy(
-            message: "\(connection.name): another agent has this database open by another name (a hard link): stop it, or give this one "
-                + "a copy of the database (patina backup)")
+            message: "\(connection.name): another agent has this database open through a hard link: stop it, or give this agent a copy "
+                + "of the database (patina backup)")
     }
 
     /// Releases the lock while the connection is still open. The kernel does so when the process exits.

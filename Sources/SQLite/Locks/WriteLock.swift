@@ -20,9 +20,9 @@ package final class WriteLock {
         if let reason = DatabaseFiles.absence(of: path) { throw .sqlite(code: SQLITE_CANTOPEN, message: reason, sql: nil) }
         connection = try Connection(.file(DatabaseFiles.resolved(path)), readOnly: false, userStatementLimit: 0)
         // Closing must not change the files, even if this is the last connection.
-        connection.leaveLog()
+        connection.disableCheckpointOnClose()
         guard sqlite3_db_readonly(connection.handle, "main") == 0 else {
-            throw .sqlite(code: SQLITE_READONLY, message: "only who may write the file can lock it", sql: nil)
+            throw .sqlite(code: SQLITE_READONLY, message: "locking the file requires write permission", sql: nil)
         }
         sqlite3_busy_timeout(connection.handle, Self.busyMilliseconds)
         try connection.execute("BEGIN IMMEDIATE")
@@ -32,7 +32,7 @@ package final class WriteLock {
             if holdsCheckpoints { return }
             usleep(Self.pauseMilliseconds * 1_000)
         }
-        throw .busy(message: "another program moves the write-ahead log into the database, and does not come to an end")
+        throw .busy(message: "timed out waiting for another process to finish a WAL checkpoint")
     }
 
     deinit { release() }

@@ -7,7 +7,7 @@ package func folded(_ name: String) -> String {
 }
 
 /// Maps names to their indexes, ignoring case as SQLite does. The declared form is found with a single lookup.
-package struct NamedNumbers {
+package struct NameIndex {
     private var numbers: [String: Int] = [:]
 
     package init(_ names: [String]) {

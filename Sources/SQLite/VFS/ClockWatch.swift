@@ -24,19 +24,19 @@ package final class ClockWatch {
         vfs.pointee.base.pNext = nil
         vfs.pointee.base.zName = UnsafePointer(characters)
         vfs.pointee.base.xCurrentTime = { vfs, time in
-            guard let front = ClockWatch.front(vfs), let below = front.pointee.below else { return SQLITE_ERROR }
-            front.pointee.readings += 1
+            guard let shim = ClockWatch.shim(vfs), let below = shim.pointee.below else { return SQLITE_ERROR }
+            shim.pointee.readings += 1
             return below.pointee.xCurrentTime(below, time)
         }
         if found.pointee.iVersion >= 2, found.pointee.xCurrentTimeInt64 != nil {
             vfs.pointee.base.xCurrentTimeInt64 = { vfs, time in
-                guard let front = ClockWatch.front(vfs), let below = front.pointee.below else { return SQLITE_ERROR }
-                front.pointee.readings += 1
+                guard let shim = ClockWatch.shim(vfs), let below = shim.pointee.below else { return SQLITE_ERROR }
+                shim.pointee.readings += 1
                 return below.pointee.xCurrentTimeInt64(below, time)
             }
         }
         let code = sqlite3_vfs_register(base, 0)
-        precondition(code == SQLITE_OK, "a VFS can be registered")
+        precondition(code == SQLITE_OK, "registering a VFS must succeed")
     }
 
     deinit {
@@ -50,7 +50,7 @@ package final class ClockWatch {
 
     private var base: UnsafeMutablePointer<sqlite3_vfs> { UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: sqlite3_vfs.self) }
 
-    private static func front(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> UnsafeMutablePointer<patina_clock_front>? {
+    private static func shim(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> UnsafeMutablePointer<patina_clock_front>? {
         vfs.map { UnsafeMutableRawPointer($0).assumingMemoryBound(to: patina_clock_front.self) }
     }
 }

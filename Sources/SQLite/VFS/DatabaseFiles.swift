@@ -17,7 +17,7 @@ package enum DatabaseFiles {
         return real(folder.isEmpty ? "/" : String(folder)).map { ($0 == "/" ? "" : $0) + path[slash...] } ?? path
     }
 
-    // MARK: Rights
+    // MARK: Permissions
 
     /// The widest permissions of a new data file: readable by the agent's group only. Any user who can read a database can also lock it and
     /// block writers.
@@ -50,7 +50,7 @@ package enum DatabaseFiles {
     }
 
     /// When running as root, gives a new database to the owner of its directory, so that the agent's user can open it.
-    package static func giveToFolder(_ database: String) {
+    package static func inheritDirectoryOwner(_ database: String) {
         var folder = stat()
         let path = database.lastIndex(of: "/").map { String(database[...$0]) } ?? "."
         guard geteuid() == 0, stat(path, &folder) == 0, folder.st_uid != 0 else { return }
@@ -61,7 +61,7 @@ package enum DatabaseFiles {
     package static func absence(of path: String) -> String? {
         if access(path, F_OK) == 0 { return nil }
         return errno == EACCES
-            ? "this user may not look into its folder: run the command as the agent's, or as root" : "there is no such file"
+            ? "permission denied for its directory: run the command as the agent's user, or as root" : "there is no such file"
     }
 
     /// Nil when there is no such file.
@@ -70,13 +70,13 @@ package enum DatabaseFiles {
         return stat(path, &facts) == 0 ? facts.st_mode & 0o666 : nil
     }
 
-    // MARK: Files of others
+    // MARK: Other users' files
 
     /// Removes the `-wal` and `-shm` files that another user's process left behind. SQLite creates them even for a reader, and this user
     /// could not write to them.
     ///
     /// - Throws: if the files are not writable, and the WAL is not empty or is in use.
-    package static func takeOverLog(of path: String) throws(StoreError) {
+    package static func removeForeignWAL(of path: String) throws(StoreError) {
         let (log, index) = (path + "-wal", path + "-shm")
         for file in [log, index] {
             var facts = stat()
@@ -84,7 +84,7 @@ package enum DatabaseFiles {
             if errno == EROFS {
                 throw .sqlite(
                     code: SQLITE_READONLY,
-                    message: "\(file) is on a file system that is mounted read-only: mount it for writing, or name another db.path",
+                    message: "\(file) is on a file system that is mounted read-only: mount it read-write, or change db.path",
                     sql: nil)
             }
             let owner = getpwuid(facts.st_uid).map { String(cString: $0.pointee.pw_name) } ?? "\(facts.st_uid)"
@@ -94,8 +94,8 @@ package enum DatabaseFiles {
                 throw .sqlite(
                     code: SQLITE_READONLY,
                     message:
-                        "\(file) belongs to \(owner) and cannot be written here: end the program that reads the database, then give the "
-                        + "file to this user (chown), or run the agent as \(owner)", sql: nil)
+                        "\(file) belongs to \(owner) and is not writable: stop the process that reads the database and chown "
+                            + "the file to this user, or run the agent as \(owner)", sql: nil)
             }
             return
         }

@@ -85,7 +85,7 @@ final class TemporaryFilesVFS: @unchecked Sendable {
         vfs.pointee.base.szOsFile = max(found.pointee.szOsFile, Int32(MemoryLayout<patina_vfs_file>.size))
         vfs.pointee.base.xOpen = openFile
         let code = sqlite3_vfs_register(UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: sqlite3_vfs.self), 0)
-        precondition(code == SQLITE_OK, "a VFS can be registered")
+        precondition(code == SQLITE_OK, "registering a VFS must succeed")
     }
 }
 

@@ -88,7 +88,7 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// What the system says when a file may not take more room, whoever forbids it; nil when none of these errors says so. Nothing is
     /// broken then, and it may be otherwise at any time.
-    package static func wantOfRoom(_ errors: some Collection<Int32>) -> String? {
+    package static func outOfSpaceReason(_ errors: some Collection<Int32>) -> String? {
         if errors.contains(EDQUOT) { return "the disk quota is used up" }
         if errors.contains(ENOSPC) { return "the disk is full" }
         return errors.contains(EFBIG) ? "the file may not get any larger (ulimit -f, LimitFSIZE, or the file system)" : nil

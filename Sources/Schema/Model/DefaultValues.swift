@@ -73,7 +73,7 @@ package final class DefaultValues {
     }
 
     /// True if the default differs on every evaluation, even within one statement.
-    package func isMadeUp(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
+    package func isRandomDefault(_ column: ColumnShape, in shape: TableShape) throws(StoreError) -> Bool {
         guard let text = column.defaultText else { return false }
         let expression = DefaultExpression(text)
         return expression.callsFunctions ? try isRandom(expression.text) : false

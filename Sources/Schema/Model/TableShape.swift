@@ -46,6 +46,7 @@ extension TableShape {
     }
 }
 
+/// A column as `PRAGMA table_xinfo` reports it.
 package struct ColumnShape: Hashable {
     package enum Kind: Int64 {
         case ordinary = 0
@@ -65,6 +66,7 @@ package struct ColumnShape: Hashable {
     package var kind: Kind
 }
 
+/// An index as `PRAGMA index_list` and `PRAGMA index_xinfo` report it.
 package struct IndexShape: Hashable {
     package enum Origin: String {
         case created = "c"

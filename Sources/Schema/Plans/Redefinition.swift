@@ -15,7 +15,7 @@ package struct Redefinition {
 
     /// Nil when the table has to be rebuilt.
     package init?(of present: TableShape, as declared: TableShape) throws(StoreError) {
-        let (before, after, defaults) = (TableMeaning(present), TableMeaning(declared), DefaultValues())
+        let (before, after, defaults) = (NormalizedTable(present), NormalizedTable(declared), DefaultValues())
         guard declared.columns.count >= present.columns.count, before.keys == after.keys,
             Self.ownIndexes(present) == Self.ownIndexes(declared)
         else { return nil }

@@ -38,9 +38,9 @@ package struct SchemaPlan {
     /// Replicated tables to drop.
     package private(set) var droppedTables: [String] = []
     /// Tables that the files drop and that do not exist here. Peers' changes to them are discarded from now on.
-    package private(set) var foregoneTables: [String] = []
+    package private(set) var absentDroppedTables: [String] = []
 
-    package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && foregoneTables.isEmpty }
+    package var isEmpty: Bool { tables.isEmpty && droppedTables.isEmpty && absentDroppedTables.isEmpty }
 
     /// - Parameter willPlan: receives each table's name before it is planned, so the caller knows which table an error concerns.
     package init(
@@ -85,8 +85,8 @@ package struct SchemaPlan {
         if let trigger = present.triggers.first(where: { !$0.contains("__crsql_") }) {
             throw table.error(
                 """
-                table '\(name)' exists, is not replicated yet, and has the trigger '\(trigger)': what it writes when rows come from other \
-                nodes would stay here; drop the trigger with sqlite3
+                table '\(name)' exists, is not replicated yet, and has the trigger '\(trigger)': what the trigger writes during a merge \
+                would not be replicated; drop the trigger with sqlite3
                 """)
         }
         let missing = present.columns.first { table.shape.column(named: $0.name) == nil }
@@ -97,7 +97,7 @@ package struct SchemaPlan {
         guard let column = missing ?? new ?? other else { return }
         throw table.error(
             """
-            table '\(name)' exists, is not replicated yet, and differs in column '\(column.name)': declare the columns that it has, or \
+            table '\(name)' exists, is not replicated yet, and differs in column '\(column.name)': declare its existing columns, or \
             rename or drop it with sqlite3
             """)
     }
@@ -111,7 +111,7 @@ package struct SchemaPlan {
             guard try listing.shape(of: dropped.name) == nil else {
                 throw error("won't drop table '\(dropped.name)': it is not replicated; drop it with sqlite3")
             }
-            if !catalog.isKnownAsDropped(table: dropped.name) { foregoneTables.append(dropped.name) }
+            if !catalog.isKnownAsDropped(table: dropped.name) { absentDroppedTables.append(dropped.name) }
             return
         }
         guard allowDestructive else {

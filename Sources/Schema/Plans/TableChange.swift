@@ -28,7 +28,7 @@ package struct TableChange {
         throws(StoreError)
     {
         self.present = present
-        let (declared, before, after) = (table.shape, TableMeaning(present), TableMeaning(table.shape))
+        let (declared, before, after) = (table.shape, NormalizedTable(present), NormalizedTable(table.shape))
         try Self.checkKey(table, present)
         for column in present.columns {
             guard let new = declared.column(named: column.name) else {
@@ -44,8 +44,8 @@ package struct TableChange {
             let (old, other) = (before.columns[name] ?? .init(), after.columns[name] ?? .init())
             guard (new.kind == .ordinary) == (column.kind == .ordinary) else {
                 throw table.error(
-                    "won't let column '\(new.name)' of table '\(declared.name)' become, or stop being, generated: "
-                        + "declare a column of another name", column: new.name)
+                    "won't let column '\(new.name)' of table '\(declared.name)' become, or stop being, generated: declare a "
+                        + "new column instead", column: new.name)
             }
             if let difference = try note(column, old, new, other, declared, defaults) {
                 guard allowDestructive else {
@@ -65,7 +65,7 @@ package struct TableChange {
     }
 
     static let advice = "reload with --allow-destructive or set db.allow_destructive_schema"
-    private static let newTableAdvice = "declare a table of another name and copy the rows"
+    private static let newTableAdvice = "declare a new table and copy the rows"
 
     private static func checkKey(_ table: SchemaScript.Declaration, _ present: TableShape) throws(StoreError) {
         let name = table.shape.name
@@ -93,7 +93,7 @@ package struct TableChange {
 
     /// Records how a column changes. Returns a description if the change could lose data.
     private mutating func note(
-        _ old: ColumnShape, _ oldMeaning: TableMeaning.Column, _ new: ColumnShape, _ newMeaning: TableMeaning.Column,
+        _ old: ColumnShape, _ oldMeaning: NormalizedTable.Column, _ new: ColumnShape, _ newMeaning: NormalizedTable.Column,
         _ declared: TableShape,
         _ defaults: DefaultValues
     ) throws(StoreError) -> String? {

@@ -57,7 +57,7 @@ package struct TableEditor {
         return before == 10
     }
 
-    // MARK: The outcome
+    // MARK: Result
 
     package func result() -> [UInt8] {
         var all = edits

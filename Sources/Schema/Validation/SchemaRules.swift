@@ -16,7 +16,7 @@ struct SchemaRules {
         var index: String?
     }
 
-    private static let notUnique = "two nodes could write equal values at once; make it an ordinary index"
+    private static let notUnique = "two nodes could write equal values concurrently; make it an ordinary index"
     private static let mayBeLate = "a row may arrive before this column does"
 
     private let shape: TableShape
@@ -46,7 +46,7 @@ struct SchemaRules {
         try checkUnique()
         checkDefaults()
         if shape.rowidName == nil {
-            find("table '\(name)' has columns named rowid, _rowid_ and oid: one of the names must stay free, or the table WITHOUT ROWID")
+            find("table '\(name)' has columns named rowid, _rowid_ and oid: rename one of them, or declare the table WITHOUT ROWID")
             editor.replace(editor.syntax.end..<editor.syntax.end + 1, by: shape.isStrict ? ") WITHOUT ROWID," : ") WITHOUT ROWID")
         }
         if findings.isEmpty { try checkDefaultRow() }
@@ -61,7 +61,7 @@ struct SchemaRules {
 
     /// Proposes a primary key: columns that are UNIQUE and NOT NULL, else a column named id, else a new column.
     private mutating func chooseKey() throws(StoreError) {
-        find("table '\(name)' has no primary key: rows are told apart by it on all nodes")
+        find("table '\(name)' has no primary key: replication needs one to identify rows")
         for index in shape.indexes where index.isUnique && !index.isPartial {
             let columns = try indexedColumns(index).compactMap { indexed in shape.columns.first { $0.name == indexed.name } }
             guard columns.count == index.collations.count, columns.allSatisfy({ $0.isNotNull && $0.kind == .ordinary }) else { continue }
@@ -106,8 +106,8 @@ struct SchemaRules {
             guard let other = [own, indexed].first(where: { $0 != "BINARY" }) else { continue }
             find(
                 """
-                the primary key of table '\(name)' has the collation \(other) in column '\(column.name)': only BINARY tells equal keys \
-                from others
+                the primary key of table '\(name)' has the collation \(other) in column '\(column.name)': replication compares keys byte \
+                by byte, so it has to be BINARY
                 """, column: column.name)
             for (place, definition) in editor.syntax.definitions.enumerated() {
                 for (number, clause) in definition.clauses.enumerated() {
@@ -143,7 +143,7 @@ struct SchemaRules {
             if isImplied { continue }
             if index.origin == .created {
                 find(
-                    "index '\(index.name)' of table '\(name)' is UNIQUE beside the primary key: \(Self.notUnique)", index: index.name)
+                    "index '\(index.name)' of table '\(name)' is UNIQUE, which only the primary key may be: \(Self.notUnique)", index: index.name)
                 relaxedIndexes.insert(index.name)
                 continue
             }
@@ -152,7 +152,8 @@ struct SchemaRules {
             guard let first = clauses.first else { continue }
             let clause = editor.syntax.definitions[first.definition].clauses[first.clause]
             find(
-                "table '\(name)' has a UNIQUE constraint beside its primary key (\(columns.joined(separator: ", "))): \(Self.notUnique)",
+                "table '\(name)' has a UNIQUE constraint other than its primary key (\(columns.joined(separator: ", "))): "
+                    + "\(Self.notUnique)",
                 column: editor.syntax.definitions[first.definition].column, at: clause.keyword.lowerBound)
             let items = clause.items.map { editor.text(in: $0.range) }
             newIndexes.append((columns, (items.isEmpty ? columns.map(quotedIfNeeded) : items).joined(separator: ", ")))
@@ -217,7 +218,7 @@ struct SchemaRules {
         for (name, text) in repair {
             guard let column = shape.columns.first(where: { $0.name == name }) else { continue }
             find(
-                "column '\(name)' of table '\(self.name)' needs a default value that the table takes (\(reason)): \(Self.mayBeLate)",
+                "column '\(name)' of table '\(self.name)' needs a default value that the table accepts (\(reason)): \(Self.mayBeLate)",
                 column: name)
             setDefault(column, text)
         }

@@ -30,7 +30,7 @@ package struct SchemaScript {
     /// Nil when everything is accepted.
     package private(set) var refusal: SchemaRefusal?
     /// The files with each refused statement corrected or removed, where that is possible.
-    private(set) var mendedFiles: [SchemaFile] = []
+    private(set) var repairedFiles: [SchemaFile] = []
 
     /// A cache of the most recently accepted files, because most reloads and starts use the same ones.
     private static let accepted = Mutex<[(files: [SchemaFile], script: SchemaScript)]>([])
@@ -42,77 +42,77 @@ package struct SchemaScript {
             self = known
             return
         }
-        let script = try Self.judge(files)
+        let script = try Self.validate(files)
         if let refusal = script.refusal { throw .refusedSchema(refusal) }
         Self.accepted.withLock { $0 = [(files, script)] + $0.prefix(Self.acceptedLimit - 1) }
         self = script
     }
 
     /// Like `init`, but reports violations in `refusal` instead of throwing.
-    package static func judge(_ files: [SchemaFile]) throws(StoreError) -> SchemaScript { try SchemaScript(judging: files) }
+    package static func validate(_ files: [SchemaFile]) throws(StoreError) -> SchemaScript { try SchemaScript(validating: files) }
 
-    private init(judging files: [SchemaFile]) throws(StoreError) {
-        let bench = try TableBench()
-        defer { bench.close() }
-        let reader = try SchemaReader(files, bench)
-        var faults = reader.faults
+    private init(validating files: [SchemaFile]) throws(StoreError) {
+        let scratch = try ScratchSchema()
+        defer { scratch.close() }
+        let reader = try SchemaReader(files, scratch)
+        var diagnostics = reader.diagnostics
         for draft in reader.tables {
-            if let table = try Self.judge(draft, reader, bench, &faults) { tables.append(table) }
-            for index in draft.indexes { indexPlaces[index.name] = (faults.file(of: index.place), faults.line(of: index.place)) }
+            if let table = try Self.validate(draft, reader, scratch, &diagnostics) { tables.append(table) }
+            for index in draft.indexes { indexPlaces[index.name] = (diagnostics.file(of: index.place), diagnostics.line(of: index.place)) }
         }
-        droppedTables = reader.droppedTables.map { ($0.name, faults.file(of: $0.place), faults.line(of: $0.place)) }
-        refusal = faults.refusal
-        mendedFiles = refusal == nil ? files : faults.mendedFiles
+        droppedTables = reader.droppedTables.map { ($0.name, diagnostics.file(of: $0.place), diagnostics.line(of: $0.place)) }
+        refusal = diagnostics.refusal
+        repairedFiles = refusal == nil ? files : diagnostics.repairedFiles
     }
 
     /// Returns nil if SQLite rejects the table.
-    private static func judge(
-        _ draft: TableDraft, _ reader: SchemaReader, _ bench: TableBench, _ faults: inout SchemaFaults
+    private static func validate(
+        _ draft: TableDraft, _ reader: SchemaReader, _ scratch: ScratchSchema, _ diagnostics: inout SchemaDiagnostics
     ) throws(StoreError) -> Declaration? {
-        guard try faults.run(draft.text, at: draft.place, table: draft.name, bench) else {
+        guard try diagnostics.run(draft.text, at: draft.place, table: draft.name, scratch) else {
             if let text = TableEditor.withoutExpressionsInKeys(draft.text) {
-                let mended = TableDraft(name: draft.name, place: draft.place, text: text, isRewritten: true)
-                try mend(mended, draft.indexes, reader, bench, &faults)
+                let repaired = TableDraft(name: draft.name, place: draft.place, text: text, isRewritten: true)
+                try repair(repaired, draft.indexes, reader, scratch, &diagnostics)
             }
             return nil
         }
         var indexes: [TableDraft.Index] = []
-        for index in draft.indexes where try faults.run(index.text, at: index.place, table: draft.name, bench) {
-            indexes.append(try bench.withoutRepetitions(index))
+        for index in draft.indexes where try diagnostics.run(index.text, at: index.place, table: draft.name, scratch) {
+            indexes.append(try scratch.withoutRepetitions(index))
         }
-        guard let shape = try bench.connection.shape(of: draft.name) else {
-            try bench.clear(draft.name)
+        guard let shape = try scratch.connection.shape(of: draft.name) else {
+            try scratch.clear(draft.name)
             return nil
         }
-        let rules = try SchemaRules(shape, text: draft.text, bench.connection)
-        try bench.clear(draft.name)
+        let rules = try SchemaRules(shape, text: draft.text, scratch.connection)
+        try scratch.clear(draft.name)
         var declaration = Declaration(
-            shape: shape, file: faults.file(of: draft.place), line: faults.line(of: draft.place), columnLines: [:], columnTexts: [:])
+            shape: shape, file: diagnostics.file(of: draft.place), line: diagnostics.line(of: draft.place), columnLines: [:], columnTexts: [:])
         for definition in rules.editor.syntax.definitions {
             guard let column = definition.column else { continue }
-            declaration.columnLines[column] = faults.line(of: draft.place, offset: draft.isRewritten ? 0 : definition.range.lowerBound)
+            declaration.columnLines[column] = diagnostics.line(of: draft.place, offset: draft.isRewritten ? 0 : definition.range.lowerBound)
             declaration.columnTexts[column] = String(decoding: draft.text[definition.range], as: UTF8.self)
         }
-        if draft.isRewritten || !rules.findings.isEmpty { try mend(draft, indexes, reader, bench, &faults) }
+        if draft.isRewritten || !rules.findings.isEmpty { try repair(draft, indexes, reader, scratch, &diagnostics) }
         return declaration
     }
 
-    private static func mend(
-        _ draft: TableDraft, _ indexes: [TableDraft.Index], _ reader: SchemaReader, _ bench: TableBench, _ faults: inout SchemaFaults
+    private static func repair(
+        _ draft: TableDraft, _ indexes: [TableDraft.Index], _ reader: SchemaReader, _ scratch: ScratchSchema, _ diagnostics: inout SchemaDiagnostics
     ) throws(StoreError) {
-        let mended = try TableMending(
-            draft.text, name: draft.name, indexes: indexes.map { TableMending.Index(name: $0.name, text: $0.text) }, bench,
+        let repaired = try TableRepair(
+            draft.text, name: draft.name, indexes: indexes.map { TableRepair.Index(name: $0.name, text: $0.text) }, scratch,
             isTaken: reader.isTaken)
-        for finding in mended.findings {
+        for finding in repaired.findings {
             let place = finding.index.flatMap { name in indexes.first { folded($0.name) == folded(name) } }?.place ?? draft.place
             let offset = finding.index == nil && !draft.isRewritten ? finding.offset : 0
-            faults.refuse(place, offset: offset, table: draft.name, finding.message)
+            diagnostics.refuse(place, offset: offset, table: draft.name, finding.message)
         }
-        guard let text = mended.text else { return }
-        let added = mended.indexes.dropFirst(indexes.count).map { ";\n" + String(decoding: $0.text, as: UTF8.self) }.joined()
-        faults.replace(draft.place, by: String(decoding: text, as: UTF8.self) + added, table: draft.name)
-        for (index, new) in zip(indexes, mended.indexes) {
-            faults.replace(index.place, by: String(decoding: new.text, as: UTF8.self), table: draft.name)
+        guard let text = repaired.text else { return }
+        let added = repaired.indexes.dropFirst(indexes.count).map { ";\n" + String(decoding: $0.text, as: UTF8.self) }.joined()
+        diagnostics.replace(draft.place, by: String(decoding: text, as: UTF8.self) + added, table: draft.name)
+        for (index, new) in zip(indexes, repaired.indexes) {
+            diagnostics.replace(index.place, by: String(decoding: new.text, as: UTF8.self), table: draft.name)
         }
     }
 }

@@ -189,7 +189,7 @@ enum Bookkeeping {
         try statement.bind(5, chunk.id.lastSequence)
         try statement.bind(6, chunk.timestamp.ntp64)
         if let claimed { try statement.bind(8, blob: encode(claimed)) } else { try statement.bind(8, .null) }
-        defer { statement.forgetBorrowed() }
+        defer { statement.clearBindings() }
         try chunk.body.withBytes { (body) throws(StoreError) in
             try statement.bindBorrowed(7, blob: body)
             try statement.run()

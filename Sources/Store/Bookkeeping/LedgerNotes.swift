@@ -8,7 +8,7 @@ final class LedgerNotes: Sendable {
         var postponed: [(site: Int, versions: IntervalSet)] = []
         /// Nil until a node has told.
         var absent: AbsentVersions?
-        var members: MemberNotes?
+        var members: MemberDetails?
     }
 
     private let state = Mutex(State())
@@ -20,7 +20,7 @@ final class LedgerNotes: Sendable {
     func note(_ absent: AbsentVersions) { state.withLock { $0.absent = absent } }
 
     /// Nil until a node has told.
-    var members: MemberNotes? {
+    var members: MemberDetails? {
         get { state.withLock { $0.members } }
         set { state.withLock { $0.members = newValue } }
     }

@@ -123,7 +123,7 @@ final class ExactValues {
         guard let shape = try connection.shape(of: table.name), let declared = shape.column(named: column.name), declared.isNotNull,
             let text = declared.defaultText
         else { return new }
-        guard try DefaultValues().isMadeUp(declared, in: shape) else { return "coalesce(\(new), (\(text)\n))" }
+        guard try DefaultValues().isRandomDefault(declared, in: shape) else { return "coalesce(\(new), (\(text)\n))" }
         let reason =
             "NOT NULL constraint failed: \(table.name).\(column.name), whose default is another one each time: leave the column out"
         return "coalesce(\(new), RAISE(ABORT, \(quotedText(reason))))"

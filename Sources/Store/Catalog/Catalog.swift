@@ -4,7 +4,7 @@ import PatinaCore
 final class Catalog {
     /// In ascending order of name.
     let tables: [Table]
-    private let indexes: NamedNumbers
+    private let indexes: NameIndex
     private let indexesByID: [Int64: Int]
     /// How the rows of every table that ever was are named in key lists, the dropped ones included.
     let keyings: [Int64: Keying]
@@ -50,7 +50,7 @@ final class Catalog {
         self.schemaVersion = schemaVersion
         var ids: [Int64: Int] = [:]
         for (index, table) in tables.enumerated() { (ids[table.id], table.place) = (index, index) }
-        indexes = NamedNumbers(tables.map(\.name))
+        indexes = NameIndex(tables.map(\.name))
         indexesByID = ids
         hasPauses = tables.contains { $0.name == PauseSwitches.table }
     }

@@ -104,7 +104,7 @@ final class Table {
     var wireKey: [UInt8] { description.wireKey }
     var wireKeyField: [UInt8] { description.wireKeyField }
     var columnOrder: [Int] { description.columnOrder }
-    var columnNumbers: NamedNumbers { description.columnNumbers }
+    var columnNumbers: NameIndex { description.columnNumbers }
     var recordNumbers: [Int]? { description.recordNumbers }
     var columnsByRecordNumber: [Int] { description.columnsByRecordNumber }
     var rowidName: String { description.rowidName }

@@ -21,7 +21,7 @@ struct TableDescription: Sendable {
     /// 0, 1, 2… for each column.
     let columnOrder: [Int]
     /// Column numbers by name.
-    let columnNumbers: NamedNumbers
+    let columnNumbers: NameIndex
     /// The numbers by which clock records know the columns, in the order of `columns`; nil as long as they are the same, which is
     /// until a column is dropped.
     let recordNumbers: [Int]?
@@ -55,7 +55,7 @@ struct TableDescription: Sendable {
         columnOrder = Array(columns.indices)
         self.rowidName = rowidName
         self.isKeyBehindVirtual = isKeyBehindVirtual
-        columnNumbers = NamedNumbers(columns.map(\.name))
+        columnNumbers = NameIndex(columns.map(\.name))
         self.recordNumbers = recordNumbers.elementsEqual(0..<recordColumns) ? nil : recordNumbers
         var byNumber = Array(repeating: -1, count: recordColumns)
         for (column, number) in recordNumbers.enumerated() { byNumber[number] = column }

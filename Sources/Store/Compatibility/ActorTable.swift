@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// A virtual table whose rows are computed per actor. A condition on the actor column is answered without a scan.
-final class ActorTable: ComputedTable {
+final class ActorTable: VirtualTable {
     let name: String
     let columns: String
     let searchable: [SearchableColumn]
@@ -22,10 +22,11 @@ final class ActorTable: ComputedTable {
         searchable = [SearchableColumn(index: actorColumn)]
     }
 
-    func makeRows() -> any ComputedRows { ActorRows(self) }
+    func makeRows() -> any VirtualTableCursor { ActorRows(self) }
 }
 
-private final class ActorRows: ComputedRows {
+/// The cursor of `ActorTable`.
+private final class ActorRows: VirtualTableCursor {
     private let table: ActorTable
     /// The remaining actors, in reverse order.
     private var sites: [(site: Int, actor: ActorID)] = []
@@ -61,7 +62,7 @@ struct ProgressTables {
 
     private var connection: Connection { clocks.connection }
 
-    var all: [any ComputedTable] { [versions, gaps, partialVersions, sites] }
+    var all: [any VirtualTable] { [versions, gaps, partialVersions, sites] }
 
     /// The highest complete version of each actor.
     private var versions: ActorTable {

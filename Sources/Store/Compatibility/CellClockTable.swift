@@ -2,7 +2,7 @@ import PatinaCore
 
 /// The virtual table `NAME__crsql_clock`: the rows of `crsql_changes` for one table. Keys and actors appear as their numbers in
 /// `NAME__crsql_pks` and `crsql_site_id`.
-final class CellClockTable: ComputedTable {
+final class CellClockTable: VirtualTable {
     static let suffix = "__crsql_clock"
 
     let name: String
@@ -22,17 +22,18 @@ final class CellClockTable: ComputedTable {
         changes = ChangeTable(clocks, limits: limits)
     }
 
-    func makeRows() -> any ComputedRows { CellClockRows(changes.makeRows(), of: table, clocks) }
+    func makeRows() -> any VirtualTableCursor { CellClockRows(changes.makeRows(), of: table, clocks) }
 }
 
-private final class CellClockRows: ComputedRows {
-    private let changes: any ComputedRows
+/// The cursor of `CellClockTable`.
+private final class CellClockRows: VirtualTableCursor {
+    private let changes: any VirtualTableCursor
     private let table: String
     private let clocks: ReaderClocks
     private var sites = SiteTable()
     private var ownSite = 0
 
-    init(_ changes: any ComputedRows, of table: String, _ clocks: ReaderClocks) {
+    init(_ changes: any VirtualTableCursor, of table: String, _ clocks: ReaderClocks) {
         self.changes = changes
         self.table = table
         self.clocks = clocks
@@ -49,7 +50,7 @@ private final class CellClockRows: ComputedRows {
         guard let change = try changes.next() else { return nil }
         guard case .blob(let key) = change[1], case .blob(let actor) = change[ChangeTable.site],
             let site = ActorID(bytes: actor).flatMap({ sites.ordinal(of: $0) })
-        else { throw .corrupt(message: "\(clocks.connection.name): a change of table \(table) is of no known actor") }
+        else { throw .corrupt(message: "\(clocks.connection.name): a change of table \(table) has an unknown actor") }
         let ordinal = ProgressTables.ordinal(of: site, own: ownSite)
         return [
             .integer(KeyTable.number(of: key)), change[2], change[4], change[ChangeTable.version], .integer(ordinal), change[8], change[9],

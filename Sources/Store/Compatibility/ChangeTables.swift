@@ -4,7 +4,7 @@ import PatinaCore
 ///
 /// Rows are ordered by actor, version and sequence number. The cost of a query is roughly proportional to the versions that match its
 /// conditions on `site_id` and `db_version`. A condition on `"table"` skips the rows of other tables.
-final class ChangeTable: ComputedTable {
+final class ChangeTable: VirtualTable {
     let name = "crsql_changes"
     let columns = """
         "table" TEXT NOT NULL, pk BLOB NOT NULL, cid TEXT NOT NULL, val ANY, col_version INTEGER NOT NULL, db_version INTEGER NOT NULL,
@@ -25,10 +25,11 @@ final class ChangeTable: ComputedTable {
         self.limits = limits
     }
 
-    func makeRows() -> any ComputedRows { ChangeRows(clocks, limits: limits) }
+    func makeRows() -> any VirtualTableCursor { ChangeRows(clocks, limits: limits) }
 }
 
-private final class ChangeRows: ComputedRows {
+/// The cursor of `ChangeTable`.
+private final class ChangeRows: VirtualTableCursor {
     private let source: ReaderClocks
     private let limits: Limits
     private var reader: VersionReader?
@@ -82,7 +83,7 @@ private final class ChangeRows: ComputedRows {
                 wants = [want]
             }
             guard case .read(let chunks, _, let remaining) = try reader.answer(ReadRequest(wants: wants, byteLimit: Self.batchBytes))
-            else { preconditionFailure("what is read is answered with what was read") }
+            else { preconditionFailure("a read request must return a read result") }
             wants = remaining
             for chunk in chunks { rows += try chunk.changes(of: table, name: reader.clocks.connection.name).map(\.row) }
             rows.reverse()
@@ -121,7 +122,7 @@ private final class ChangeRows: ComputedRows {
 
 /// The virtual table `__corro_buffered_changes`: the received changes of versions that are not merged yet, because they are incomplete or
 /// need a newer schema.
-final class BufferedChangeTable: ComputedTable {
+final class BufferedChangeTable: VirtualTable {
     let name = "__corro_buffered_changes"
     let columns = """
         "table" TEXT NOT NULL, pk BLOB NOT NULL, cid TEXT NOT NULL, val ANY, col_version INTEGER NOT NULL, db_version INTEGER NOT NULL,
@@ -132,10 +133,11 @@ final class BufferedChangeTable: ComputedTable {
 
     init(_ connection: Connection) { self.connection = connection }
 
-    func makeRows() -> any ComputedRows { BufferedChangeRows(connection) }
+    func makeRows() -> any VirtualTableCursor { BufferedChangeRows(connection) }
 }
 
-private final class BufferedChangeRows: ComputedRows {
+/// The cursor of `BufferedChangeTable`.
+private final class BufferedChangeRows: VirtualTableCursor {
     private let connection: Connection
     private var chunks: PreparedStatement?
     /// The rows that were read but not yet returned, in reverse order.

@@ -46,7 +46,7 @@ final class CountedJSON {
             try reader.finish()
             return result
         } catch {
-            throw stop.take() ?? .sqlite(code: 1, message: "\(name()) is no JSON: \(error)", sql: nil)
+            throw stop.take() ?? .sqlite(code: 1, message: "\(name()) is not valid JSON: \(error)", sql: nil)
         }
     }
 

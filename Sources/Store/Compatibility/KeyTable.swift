@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// The virtual table `NAME__crsql_pks`: the primary keys of all rows of a table, including deleted ones.
-final class KeyTable: ComputedTable {
+final class KeyTable: VirtualTable {
     let name: String
     let columns: String
     let searchable: [SearchableColumn]
@@ -17,13 +17,14 @@ final class KeyTable: ComputedTable {
         searchable = table.keyColumns.indices.prefix(SearchableColumn.limit - 1).map { SearchableColumn(index: 1 + $0) }
     }
 
-    func makeRows() -> any ComputedRows { KeyRows(clocks, table: table) }
+    func makeRows() -> any VirtualTableCursor { KeyRows(clocks, table: table) }
 
     /// The `__crsql_key` of a packed key: a stable hash with a negligible chance of collision.
     static func number(of key: [UInt8]) -> Int64 { Int64(key.withUnsafeBytes { keyHash($0) } >> 1) }
 }
 
-private final class KeyRows: ComputedRows {
+/// The cursor of `KeyTable`.
+private final class KeyRows: VirtualTableCursor {
     private let source: ReaderClocks
     private let name: String
     private var clocks: ClockTables?

@@ -2,15 +2,16 @@ import PatinaCore
 
 /// The table-valued function `generate_series(start, stop, step)`. It includes `stop`. With a negative step it counts down, whichever bound
 /// is given first.
-final class SeriesTable: ComputedTable {
+final class SeriesTable: VirtualTable {
     let name = "generate_series"
     let columns = "value, start HIDDEN, stop HIDDEN, step HIDDEN"
     let searchable = (1...3).map { SearchableColumn(index: $0, isParameter: true) }
 
-    func makeRows() -> any ComputedRows { SeriesRows() }
+    func makeRows() -> any VirtualTableCursor { SeriesRows() }
 }
 
-private final class SeriesRows: ComputedRows {
+/// The cursor of `SeriesTable`.
+private final class SeriesRows: VirtualTableCursor {
     /// Bytes of a number that is given as text.
     private static let longestNumber = 100
 
@@ -31,7 +32,7 @@ private final class SeriesRows: ComputedRows {
                 guard text.count <= Self.longestNumber, let number = Int64(String(decoding: text, as: UTF8.self)) else { fallthrough }
                 numbers.append(number)
             case .blob:
-                throw .sqlite(code: 1, message: "generate_series() takes whole numbers: start, stop and step", sql: nil)
+                throw .sqlite(code: 1, message: "generate_series() takes integers: start, stop and step", sql: nil)
             }
         }
         let (start, stop) = (numbers[0], numbers[1])
@@ -57,7 +58,7 @@ private final class SeriesRows: ComputedRows {
 
 /// The table-valued function `unnest(list, …)`. It zips JSON arrays into the columns `value0`, `value1`…, and pads shorter arrays with
 /// NULL.
-final class UnnestTable: ComputedTable {
+final class UnnestTable: VirtualTable {
     let name: String
     let columns: String
     let searchable: [SearchableColumn]
@@ -73,10 +74,11 @@ final class UnnestTable: ComputedTable {
         searchable = Self.parameters
     }
 
-    func makeRows() -> any ComputedRows { UnnestRows(name: name, columns: Self.limit) }
+    func makeRows() -> any VirtualTableCursor { UnnestRows(name: name, columns: Self.limit) }
 }
 
-private final class UnnestRows: ComputedRows {
+/// The cursor of `UnnestTable`.
+private final class UnnestRows: VirtualTableCursor {
     private enum List {
         case values([Value])
         /// The HTTP API decodes a parameter that is an array of small integers as a BLOB.
@@ -121,7 +123,7 @@ private final class UnnestRows: ComputedRows {
         case .integer, .real: break
         }
         throw .sqlite(
-            code: 1, message: "argument \(number) of \(name)() is no JSON array: give it as text, such as '[1, 2]' or '[\"a\", \"b\"]'",
+            code: 1, message: "argument \(number) of \(name)() is not a JSON array: pass it as text, such as '[1, 2]' or '[\"a\", \"b\"]'",
             sql: nil)
     }
 

@@ -28,8 +28,8 @@ enum QueryFunctions {
                 return .integer(try counted.contains(object, selector) ? 1 : 0)
             }
         }
-        for table in [SeriesTable(), UnnestTable(name: "unnest"), UnnestTable(name: "corro_unnest")] as [any ComputedTable] {
-            try ComputedTableModule.add(table, to: connection.handle)
+        for table in [SeriesTable(), UnnestTable(name: "unnest"), UnnestTable(name: "corro_unnest")] as [any VirtualTable] {
+            try VirtualTableModule.add(table, to: connection.handle)
         }
     }
 

@@ -14,10 +14,10 @@ final class QueryTables {
         self.limits = limits
         let connection = clocks.connection
         try QueryFunctions.install(on: connection)
-        let tables: [any ComputedTable] =
+        let tables: [any VirtualTable] =
             ProgressTables(clocks: clocks, notes: notes).all + SelectedTable.all(connection, notes)
             + [ChangeTable(clocks, limits: limits), BufferedChangeTable(connection)]
-        for table in tables { try ComputedTableModule.add(table, to: connection.handle) }
+        for table in tables { try VirtualTableModule.add(table, to: connection.handle) }
     }
 
     /// Registers the table whose absence made a statement fail to compile. Returns false if it is not one of these tables.
@@ -26,23 +26,23 @@ final class QueryTables {
             let suffix = [Table.keyTableSuffix, CellClockTable.suffix].first(where: name.hasSuffix),
             let table = try clocks.current().catalog.table(named: String(name.dropLast(suffix.count)))
         else { return false }
-        let shown: any ComputedTable =
+        let shown: any VirtualTable =
             suffix == Table.keyTableSuffix ? KeyTable(table, clocks) : CellClockTable(table, clocks, limits: limits)
-        try ComputedTableModule.add(shown, to: clocks.connection.handle)
+        try VirtualTableModule.add(shown, to: clocks.connection.handle)
         keyTables.append(name)
         return true
     }
 
     /// Unregisters the per-table virtual tables after a schema change.
     func forgetTables() {
-        for name in keyTables { ComputedTableModule.remove(name, from: clocks.connection.handle) }
+        for name in keyTables { VirtualTableModule.remove(name, from: clocks.connection.handle) }
         keyTables.removeAll()
     }
 
     /// Explains why a transaction cannot use one of these tables; nil for other errors.
     static func refusal(of error: StoreError) -> String? {
         guard let name = missingTable(error), ReservedNames.reservedPart(of: name) != nil else { return nil }
-        return "table \(name) is not for transactions: it shows what this node knows, and queries can read it"
+        return "table \(name) is not available in transactions: read it with a query"
     }
 
     /// The table name in SQLite's `no such table` error, without the schema prefix.

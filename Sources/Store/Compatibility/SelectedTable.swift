@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// A virtual table that is defined by a query, like a view. It provides Corrosion's metadata tables.
-final class SelectedTable: ComputedTable {
+final class SelectedTable: VirtualTable {
     let name: String
     let columns: String
     let searchable: [SearchableColumn] = []
@@ -21,9 +21,9 @@ final class SelectedTable: ComputedTable {
         self.query = query
     }
 
-    func makeRows() -> any ComputedRows { SelectedRows(connection, query, row) }
+    func makeRows() -> any VirtualTableCursor { SelectedRows(connection, query, row) }
 
-    // MARK: What Corrosion's programs ask for
+    // MARK: Corrosion's metadata tables
 
     static func all(_ connection: Connection, _ notes: LedgerNotes) -> [SelectedTable] {
         [
@@ -43,8 +43,8 @@ final class SelectedTable: ComputedTable {
         SelectedTable(
             "__corro_members",
             "actor_id BLOB PRIMARY KEY NOT NULL, address TEXT NOT NULL, foca_state JSON, rtt_min INTEGER, updated_at DATETIME NOT NULL",
-            connection, query: MemberNotes.query
-        ) { (notes.members ?? MemberNotes(cluster: 0, member: nil, hasCorrosionForms: false)).row($0) }
+            connection, query: MemberDetails.query
+        ) { (notes.members ?? MemberDetails(cluster: 0, member: nil, hasCorrosionForms: false)).row($0) }
     }
 
     private static func state(_ connection: Connection) -> SelectedTable {
@@ -63,7 +63,8 @@ final class SelectedTable: ComputedTable {
     }
 }
 
-private final class SelectedRows: ComputedRows {
+/// The cursor of `SelectedTable`.
+private final class SelectedRows: VirtualTableCursor {
     private let connection: Connection
     private let query: String
     private let row: (PreparedStatement) -> [Value]

@@ -60,7 +60,7 @@ final class DerivedDataUpdater {
         guard !replica.options.simulated else { return }
         if try !DerivedStamp.isCurrent(connection, replica.actor, generation: generation) {
             let data = try DerivedData(connection)
-            try rebuild(data.indexes, suspendsWithoutRoom: true, owner)
+            try rebuild(data.indexes, suspendsOnExhaustion: true, owner)
             state.hasMisreadDefaults = try !correctMisreadDefaults(owner)
             state.staleTables = data.tables
             if data.tables.isEmpty { try stamp(owner) }
@@ -107,7 +107,7 @@ final class DerivedDataUpdater {
         }
         state.repairs.count += 1
         do throws(StoreError) {
-            try rebuild(try StoredIndex.all(connection), suspendsWithoutRoom: false, owner)
+            try rebuild(try StoredIndex.all(connection), suspendsOnExhaustion: false, owner)
             state.record("an index did not match its table: rebuilt all indexes")
             try retryDerivedData(owner)
         } catch {
@@ -119,7 +119,7 @@ final class DerivedDataUpdater {
     // MARK: Steps
 
     /// Rebuilds each index in a transaction of its own, and suspends those that cannot be rebuilt.
-    private func rebuild(_ indexes: [StoredIndex], suspendsWithoutRoom: Bool, _ owner: some TransactionOwner) throws(StoreError) {
+    private func rebuild(_ indexes: [StoredIndex], suspendsOnExhaustion: Bool, _ owner: some TransactionOwner) throws(StoreError) {
         var rest = indexes[...]
         while let index = rest.popFirst() {
             do throws(StoreError) {
@@ -127,7 +127,7 @@ final class DerivedDataUpdater {
                     try connection.prepareIfPossible("REINDEX main.\(quoted(index.name))")?.run()
                 }
             } catch {
-                guard error.isRefusedValue || (suspendsWithoutRoom && error.isLackOfRoom) else { throw error }
+                guard error.isRefusedValue || (suspendsOnExhaustion && error.isOutOfResources) else { throw error }
                 guard index.isDerived || index.name.hasPrefix(StoredIndex.constraintPrefix) else {
                     throw .corrupt(
                         message: "\(connection.name): the rows of table \(index.table) do not fit its index \(index.name): \(error)")
@@ -165,7 +165,7 @@ final class DerivedDataUpdater {
                     try suspended.forget(index)
                 }
             } catch {
-                guard error.isRefusedValue || error.isLackOfRoom else { throw error }
+                guard error.isRefusedValue || error.isOutOfResources else { throw error }
                 remaining.append(index)
                 let cause = try index.firstFailure(connection) ?? error.description
                 state.record("the index \(index.name) of table \(index.table) is suspended: \(cause)")
@@ -193,10 +193,10 @@ final class DerivedDataUpdater {
                 cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
             }
         } catch {
-            guard error.isLackOfRoom || error.isCorruptIndex else { throw error }
+            guard error.isOutOfResources || error.isCorruptIndex else { throw error }
             return error.description
         }
-        try rebuild(try DerivedData(connection).indexes.filter { $0.table == shape.name }, suspendsWithoutRoom: true, owner)
+        try rebuild(try DerivedData(connection).indexes.filter { $0.table == shape.name }, suspendsOnExhaustion: true, owner)
         return cause
     }
 
@@ -211,7 +211,7 @@ final class DerivedDataUpdater {
                     else { continue }
                 }
                 // The indexes may hold values from an earlier definition or another SQLite version.
-                try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsWithoutRoom: false, owner)
+                try rebuild(try StoredIndex.all(connection).filter { $0.table == table }, suspendsOnExhaustion: false, owner)
                 guard let condition = misread.condition else { continue }
                 var count = 0
                 try changeDerivedData(owner) { () throws(StoreError) in
@@ -220,7 +220,7 @@ final class DerivedDataUpdater {
                 }
                 if count > 0 { state.record("corrected the default of column \(column) of table \(table) (rows: \(count))") }
             } catch {
-                guard error.isRefusedValue || error.isLackOfRoom || error.isCorruptIndex else { throw error }
+                guard error.isRefusedValue || error.isOutOfResources || error.isCorruptIndex else { throw error }
                 state.record("the default of column \(column) of table \(table) is wrong in old rows, and cannot be corrected: \(error)")
                 isComplete = false
             }
@@ -236,7 +236,7 @@ final class DerivedDataUpdater {
             }
         } catch {
             // Without the stamp, the next start rebuilds again.
-            guard error.isLackOfRoom else { throw error }
+            guard error.isOutOfResources else { throw error }
         }
     }
 
@@ -259,5 +259,5 @@ final class DerivedDataUpdater {
 }
 
 extension StoreError {
-    fileprivate var isLackOfRoom: Bool { isOutOfSpace || isOutOfMemory }
+    fileprivate var isOutOfResources: Bool { isOutOfSpace || isOutOfMemory }
 }

@@ -88,7 +88,7 @@ public final class Checkpointer {
     }
 
     /// Another number whenever the log has begun anew.
-    package var log: UInt64 { isClosed ? 0 : LogIndex(pin)?.salts ?? 0 }
+    package var log: UInt64 { isClosed ? 0 : WALIndex(pin)?.salts ?? 0 }
 
     /// So few pages are not worth a pass beside the writer.
     private static let fewPages = 16
@@ -109,7 +109,7 @@ public final class Checkpointer {
         let moved: Checkpointer.Outcome
         do throws(StoreError) {
             _ = try pin.integer("SELECT count(*) FROM sqlite_schema")
-            moved = try connection.checkpoint(noting: marks, index: LogIndex(pin), synchronous, watch)
+            moved = try connection.checkpoint(noting: marks, index: WALIndex(pin), synchronous, watch)
             try pin.execute("COMMIT")
         } catch {
             pin.rollBack()
@@ -117,10 +117,10 @@ public final class Checkpointer {
         }
         // SQLite does so only when nothing waits.
         if moved.waitingPages > 0 { try connection.sync(connection.databaseFile) }
-        guard let index = LogIndex(pin) else { return moved }
+        guard let index = WALIndex(pin) else { return moved }
         // The writer has gone on.
         let now = index.position
-        return Outcome(logPages: Int(now.frames), waitingPages: max(0, Int(now.frames) - Int(index.moved)))
+        return Outcome(logPages: Int(now.frames), waitingPages: max(0, Int(now.frames) - Int(index.backfilled)))
     }
 
     /// Closes the connections. May be called twice.
@@ -128,7 +128,7 @@ public final class Checkpointer {
         guard !isClosed else { return }
         isClosed = true
         pin.close()
-        if watch?.isOverwritten(connection) == true { connection.leaveLog() }
+        if watch?.isOverwritten(connection) == true { connection.disableCheckpointOnClose() }
         connection.close()
         marks?.close()
     }
@@ -142,7 +142,7 @@ extension Connection {
     ///
     /// Moves nothing into a file that somebody has overwritten: the store finds out by itself (`Store.lookAfterFile`).
     func checkpoint(
-        noting marks: ReservationFile?, index: LogIndex?, _ synchronous: Synchronous, _ watch: PageWatch?
+        noting marks: ReservationFile?, index: WALIndex?, _ synchronous: Synchronous, _ watch: PageWatch?
     ) throws(StoreError) -> Checkpointer.Outcome {
         guard watch?.willMove(self) ?? true else { return .empty }
         defer { watch?.hasMoved(self) }
@@ -150,7 +150,7 @@ extension Connection {
     }
 
     private func checkpoint(
-        noting marks: ReservationFile?, index: LogIndex?, _ synchronous: Synchronous, watch: PageWatch?
+        noting marks: ReservationFile?, index: WALIndex?, _ synchronous: Synchronous, watch: PageWatch?
     ) throws(StoreError) -> Checkpointer.Outcome {
         guard let marks, let index else { return try checkpoint() }
         let position = index.position
@@ -164,9 +164,9 @@ extension Connection {
         // The mark vouches for frames that are durable. With `full` each commit has seen to that.
         if synchronous == .normal {
             try sync(logFile)
-            noteDurableLog((index, position))
+            noteDurableWAL((index, position))
         }
-        defer { noteDurableLog(nil) }
+        defer { noteDurableWAL(nil) }
         // That the database can do without the log, or is as the last one left it, must not be believed any more, whatever happens.
         try marks.write(LogMark(salts: position.salts, frames: position.frames, isWhole: false), durably: mark?.isWhole ?? false)
         let outcome = try checkpoint()
@@ -184,7 +184,7 @@ extension Connection {
     var hasRoomForLog: Bool {
         var bytes: sqlite3_int64 = 0
         var room = statvfs()
-        guard let index = LogIndex(self), let file = databaseFile, file.pointee.pMethods.pointee.xFileSize(file, &bytes) == SQLITE_OK,
+        guard let index = WALIndex(self), let file = databaseFile, file.pointee.pMethods.pointee.xFileSize(file, &bytes) == SQLITE_OK,
             Int64(index.pages) * index.pageBytes > bytes, statvfs(name, &room) == 0
         else { return true }
         return Int64(clamping: room.f_bavail) * Int64(clamping: room.f_frsize) >= Int64(index.pages) * index.pageBytes - bytes

@@ -68,9 +68,9 @@ struct FileGuard {
 
     /// One holds the write lock.
     mutating func willWrite(_ connection: Connection, _ reservation: ReservationFile?) {
-        if formerLog != nil, connection.takeLogBeginning() { witnessNewLog(connection, reservation) }
+        if formerLog != nil, connection.takeWALReset() { witnessNewLog(connection, reservation) }
         formerLog = pages?.willWrite(connection)
-        if formerLog != nil { _ = connection.takeLogBeginning() }
+        if formerLog != nil { _ = connection.takeWALReset() }
     }
 
     mutating func hasCommitted(_ connection: Connection, _ reservation: ReservationFile?) {

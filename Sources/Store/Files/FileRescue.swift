@@ -12,7 +12,7 @@ struct FileRescue {
 
     /// Saves what can be read beside the database, and fails.
     func rescueDatabase(_ path: String, isReplaced: Bool, _ loss: LogWatch.Loss?) -> StoreError {
-        if loss == .content { connection.forsakeLogFile() }
+        if loss == .content { connection.failWALReads() }
         let copy = KeptFiles.freeName(path, from: generation)
         let isWhole = isReplaced || loss != .content && logHasAllPages
         let fate: String
@@ -30,7 +30,7 @@ struct FileRescue {
             fate = "and could not be saved to \(copy): \(error)"
         }
         if !isReplaced { forsakeLog(path) }
-        if !isReplaced { connection.leaveLog() }
+        if !isReplaced { connection.disableCheckpointOnClose() }
         let what = isReplaced ? "deleted or replaced" : "overwritten"
         return .corrupt(message: "\(path) was \(what) while the agent had it open; \(fate)")
     }
@@ -53,10 +53,10 @@ struct FileRescue {
 
     /// True when nothing is read from the database's file.
     private var logHasAllPages: Bool {
-        guard let index = LogIndex(connection), let log = connection.logFile, index.frames >= index.pages else { return false }
+        guard let index = WALIndex(connection), let log = connection.logFile, index.frames >= index.pages else { return false }
         var isThere = [Bool](repeating: false, count: Int(index.pages) + 1)
         for frame in 0..<Int64(index.frames) {
-            guard let page = LogHeader.readPage(log, ofFrame: frame, pageBytes: index.pageBytes) else { return false }
+            guard let page = WALHeader.readPage(log, ofFrame: frame, pageBytes: index.pageBytes) else { return false }
             if page <= index.pages { isThere[Int(page)] = true }
         }
         return isThere.dropFirst().allSatisfy(\.self)
@@ -64,10 +64,10 @@ struct FileRescue {
 
     /// Keeps the log from what is in the file now: read together, the two would be neither.
     private func forsakeLog(_ path: String) {
-        guard let index = LogIndex(connection) else { return }
+        guard let index = WALIndex(connection) else { return }
         let mark = LogMark(salts: index.salts, frames: index.frames, isWhole: true)
         if let reservation { _ = try? LogDamage.discardLog(connection, mark, reservation, of: path) }
-        index.setMoved()
+        index.markBackfilled()
     }
 
     // MARK: The log
@@ -78,7 +78,7 @@ struct FileRescue {
         let fate: String
         do throws(StoreError) {
             // The newest pages may be in this connection's memory, and nowhere else.
-            if loss == .content { connection.forsakeLogFile() }
+            if loss == .content { connection.failWALReads() }
             if loss == .name, try moveWholeLog() {
                 if files.isLogInPlace == false { try KeptFiles.moveLog(of: path) }
             } else {
@@ -89,18 +89,18 @@ struct FileRescue {
             fate = "what was written last cannot be saved (\(error)), and comes back from the other nodes as far as they have it"
         }
         files.pages?.stopMoving()
-        connection.leaveLog()
+        connection.disableCheckpointOnClose()
         return .corrupt(message: "the write-ahead log of \(path) (\(path)-wal or -shm) \(what) while the agent had it open; \(fate)")
     }
 
     /// False when a reader needs pages as they were.
     private func moveWholeLog() throws(StoreError) -> Bool {
-        _ = try connection.checkpoint(noting: reservation, index: LogIndex(connection), synchronous, files.pages)
-        if let index = LogIndex(connection), index.moved < index.frames {
+        _ = try connection.checkpoint(noting: reservation, index: WALIndex(connection), synchronous, files.pages)
+        if let index = WALIndex(connection), index.backfilled < index.frames {
             // Waits for readers as long as a transaction waits for a lock.
             sqlite3_wal_checkpoint_v2(connection.handle, nil, SQLITE_CHECKPOINT_FULL, nil, nil)
         }
-        guard let index = LogIndex(connection), index.moved == index.frames else { return false }
+        guard let index = WALIndex(connection), index.backfilled == index.frames else { return false }
         try connection.sync(connection.databaseFile)
         return true
     }

@@ -18,16 +18,16 @@ struct LogDamage {
     /// A log that has been exchanged, by whoever copied files, is none that the mark speaks of; neither is one that began anew. So it takes
     /// frames of the very log of the mark, behind its end.
     static func find(_ connection: Connection, _ mark: LogMark?) -> LogDamage? {
-        guard let mark, let index = LogIndex(connection), let log = connection.logFile else { return nil }
+        guard let mark, let index = WALIndex(connection), let log = connection.logFile else { return nil }
         let frames = index.frames
         if frames > 0 {
             guard index.salts == mark.salts, frames < mark.frames else { return nil }
-        } else if let salts = LogHeader.readSalts(log), salts != mark.salts || index.salts != salts {
+        } else if let salts = WALHeader.readSalts(log), salts != mark.salts || index.salts != salts {
             // The second: a program that keeps the database open has begun the log anew, which the file shows only with the next commit.
             return nil
         }
-        guard let pageBytes = LogHeader.readPageBytes(log, connection.databaseFile),
-            LogHeader.hasFrame(log, of: mark.salts, in: Int64(frames)..<Int64(mark.frames), pageBytes: pageBytes)
+        guard let pageBytes = WALHeader.readPageBytes(log, connection.databaseFile),
+            WALHeader.hasFrame(log, of: mark.salts, in: Int64(frames)..<Int64(mark.frames), pageBytes: pageBytes)
         else { return nil }
         return LogDamage(frames: frames, mark: mark)
     }
@@ -35,7 +35,7 @@ struct LogDamage {
     /// Looks for a database that somebody has put beside the log of another, as a copy of an earlier day.
     static func findExchange(_ connection: Connection, _ mark: LogMark?, _ witness: PageWitness?) -> LogDamage? {
         guard let mark, let witness, witness.isContradicted(by: connection) else { return nil }
-        return LogDamage(frames: LogIndex(connection)?.frames ?? 0, mark: mark, isExchanged: true)
+        return LogDamage(frames: WALIndex(connection)?.frames ?? 0, mark: mark, isExchanged: true)
     }
 
     /// Mends what can be mended before `location` is used: where everything up to the mark is in the database, the log is not needed, and
@@ -48,7 +48,7 @@ struct LogDamage {
         let probe = try Connection(location, readOnly: false, userStatementLimit: 0)
         do throws(StoreError) {
             // Else closing it would move what there is of the log.
-            probe.leaveLog()
+            probe.disableCheckpointOnClose()
             sqlite3_busy_timeout(probe.handle, 5_000)
             // Reads the log; the database beside it may be beyond reading.
             var problem: StoreError?
@@ -57,7 +57,7 @@ struct LogDamage {
                 if let problem { throw problem }
                 // Somebody has put back a database and its log. Once there is more in the log, the two must not be measured by what is
                 // known of those that were there before.
-                if let index = LogIndex(probe), index.frames > 0, !index.continues(mark.salts, mark.frames) {
+                if let index = WALIndex(probe), index.frames > 0, !index.continues(mark.salts, mark.frames) {
                     try reservation?.forgetLog()
                 }
                 probe.close()
@@ -70,7 +70,7 @@ struct LogDamage {
             } else if let path {
                 damage.kept = try KeptFiles.keepLog(of: path)?.path
             }
-            LogIndex(probe)?.setMoved(pages: probe.filePages)
+            WALIndex(probe)?.markBackfilled(pages: probe.filePages)
             return (damage, probe)
         } catch {
             probe.close()
@@ -89,7 +89,7 @@ struct LogDamage {
         let kept = try path.flatMap { path throws(StoreError) in try KeptFiles.keepLog(of: path) }
         // Without its header, the log counts as damaged, which is no harm where it is not needed.
         try reservation.write(LogMark(salts: mark.salts, frames: mark.frames, isWhole: true), durably: true)
-        if kept?.isMoved != true { try LogHeader.erase(probe) }
+        if kept?.isMoved != true { try WALHeader.erase(probe) }
         try reservation.forgetLog()
         return kept?.path
     }

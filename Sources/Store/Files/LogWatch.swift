@@ -24,10 +24,10 @@ struct LogWatch {
 
     /// Nil when all is well.
     mutating func loss(_ connection: Connection) -> Loss? {
-        guard let position = LogIndex(connection)?.position else { return nil }
+        guard let position = WALIndex(connection)?.position else { return nil }
         // What has been written since may hide that the file was cut before it.
         let frame = known.flatMap { $0.salts == position.salts && $0.frame < position.frames ? $0.frame : nil }
-        guard LogHeader.holds(connection, frame: frame) else { return .content }
+        guard WALHeader.holds(connection, frame: frame) else { return .content }
         known = position.frames > 0 ? (position.salts, position.frames - 1) : nil
         return isLogInPlace && index.isInPlace ? nil : .name
     }

@@ -58,7 +58,7 @@ final class PageWatch: Sendable {
     func willMove(_ connection: Connection) -> Bool {
         state.withLock { state in
             Self.look(connection, &state)
-            state.isMoving = !state.isOverwritten && LogHeader.holds(connection)
+            state.isMoving = !state.isOverwritten && WALHeader.holds(connection)
             return state.isMoving
         }
     }
@@ -78,7 +78,7 @@ final class PageWatch: Sendable {
     ///
     /// - Returns: that log and its length; nil when the log goes on.
     func willWrite(_ connection: Connection) -> (salts: UInt64, frames: UInt32)? {
-        guard let index = LogIndex(connection), index.frames > 0, index.moved == index.frames else { return nil }
+        guard let index = WALIndex(connection), index.frames > 0, index.backfilled == index.frames else { return nil }
         state.withLockIfAvailable { state in
             // Mostly the checkpoint has seen to it. What has changed since is no frame's doing, and the next look finds it as well.
             if let note = state.note, note.isSettled, (note.salts, note.moved) == index.position { return }
@@ -91,7 +91,7 @@ final class PageWatch: Sendable {
     ///
     /// - Returns: what the log has found, if it has begun anew and that is known for certain.
     func hasWritten(_ connection: Connection, former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
-        guard let salts = LogIndex(connection)?.salts, LogIndex.isNext(salts, to: former.salts) else { return nil }
+        guard let salts = WALIndex(connection)?.salts, WALIndex.isNext(salts, to: former.salts) else { return nil }
         return state.withLock { state in
             if let note = state.note, note.salts == former.salts, note.moved == former.frames, note.isSettled {
                 state.note?.salts = salts
@@ -110,7 +110,7 @@ final class PageWatch: Sendable {
     // MARK: Looking
 
     private static func look(_ connection: Connection, _ state: inout State) {
-        guard !state.isOverwritten, !state.isMoving, let index = LogIndex(connection), let log = connection.logFile,
+        guard !state.isOverwritten, !state.isMoving, let index = WALIndex(connection), let log = connection.logFile,
             let descriptor = connection.databaseDescriptor
         else { return }
         // Nobody moves pages meanwhile, in other processes either, so that none is seen half-written.
@@ -118,7 +118,7 @@ final class PageWatch: Sendable {
             let (salts, frames) = index.position
             guard frames > 0 else { return }
             let file = DatabaseFile(descriptor: descriptor, pageBytes: index.pageBytes)
-            let now = (moved: index.moved, isSettled: index.moved == index.attempted, bytes: file.bytes)
+            let now = (moved: index.backfilled, isSettled: index.backfilled == index.attempted, bytes: file.bytes)
             // Each page is read once.
             var present: [(number: UInt32, content: Fingerprint?)] = []
             if let note = state.note, note.salts == salts {
@@ -145,7 +145,7 @@ final class PageWatch: Sendable {
     /// True when one of the pages, which are not as they were, is not as one of the frames has it either.
     private static func hasForeignPage(
         _ pages: [(number: UInt32, content: Fingerprint?)], _ file: DatabaseFile, _ log: UnsafeMutablePointer<sqlite3_file>,
-        _ index: LogIndex, frames: Range<UInt32>
+        _ index: WALIndex, frames: Range<UInt32>
     ) -> Bool {
         var changed: [Page] = []
         let hole = file.hole
@@ -166,13 +166,13 @@ final class PageWatch: Sendable {
         for hint in index.frames(in: frames, holding: changed.map(\.number)).reversed() { explain(hint.page, by: hint.frame) }
         for frame in frames.reversed() {
             if changed.isEmpty { break }
-            explain(LogHeader.readPage(log, ofFrame: Int64(frame), pageBytes: file.pageBytes), by: frame)
+            explain(WALHeader.readPage(log, ofFrame: Int64(frame), pageBytes: file.pageBytes), by: frame)
         }
         return !changed.isEmpty
     }
 
     /// The first page and the last, some that were moved last, and some of those that were looked at before.
-    private static func numbers(_ known: [UInt32], _ file: DatabaseFile, _ index: LogIndex, moved: UInt32, bytes: Int64) -> [UInt32] {
+    private static func numbers(_ known: [UInt32], _ file: DatabaseFile, _ index: WALIndex, moved: UInt32, bytes: Int64) -> [UInt32] {
         let distance = max(1, Int(moved) / pageLimit)
         let newest = stride(from: Int(moved) - 1, through: 0, by: -distance).prefix(pageLimit).compactMap { index.page(ofFrame: $0) }
         var numbers: [UInt32] = []
@@ -207,7 +207,7 @@ private struct DatabaseFile {
 
     /// Of the page in a frame of the database's log.
     func content(ofFrame frame: UInt32, in log: UnsafeMutablePointer<sqlite3_file>) -> Fingerprint? {
-        let offset = LogHeader.offset(ofPageIn: Int64(frame), pageBytes: pageBytes)
+        let offset = WALHeader.offset(ofPageIn: Int64(frame), pageBytes: pageBytes)
         return content { log.pointee.pMethods.pointee.xRead(log, $0.baseAddress, Int32($0.count), offset) == SQLITE_OK }
     }
 

@@ -33,9 +33,9 @@ struct PageWitness: Hashable {
     /// read.
     ///
     /// - Parameter index: tells which pages the frames have, without a system call; any page is a witness. Nil: the log is asked.
-    init?(_ connection: Connection, salts: UInt64, frames: UInt32, index: LogIndex? = nil) {
+    init?(_ connection: Connection, salts: UInt64, frames: UInt32, index: WALIndex? = nil) {
         guard frames > 0, let log = connection.logFile, let database = connection.databaseFile,
-            let pageBytes = LogHeader.readPageBytes(log, database)
+            let pageBytes = WALHeader.readPageBytes(log, database)
         else { return nil }
         (self.salts, self.frames, pages) = (salts, frames, [])
         let distance = max(1, frames / UInt32(Self.pageLimit))
@@ -43,7 +43,7 @@ struct PageWitness: Hashable {
             let frame = Int64(frames - 1 - back)
             let hint = index?.page(ofFrame: Int(frame)).flatMap { $0 > 0 ? $0 : nil }
             if pages.contains(where: { $0.number == hint }) { continue }
-            guard let number = hint ?? LogHeader.readPage(log, ofFrame: frame, pageBytes: pageBytes),
+            guard let number = hint ?? WALHeader.readPage(log, ofFrame: frame, pageBytes: pageBytes),
                 let sectors = Self.sectors(of: number, database, pageBytes: pageBytes)
             else { return nil }
             if !pages.contains(where: { $0.number == number }) { pages.append(Witnessed(number: number, sectors: sectors)) }
@@ -53,7 +53,7 @@ struct PageWitness: Hashable {
     /// The same pages as the next log found them. Nil unless the former one had ended with that checkpoint: what came later, another
     /// program has moved.
     func found(by next: UInt64, after former: (salts: UInt64, frames: UInt32)) -> PageWitness? {
-        guard former == (salts, frames), LogIndex.isNext(next, to: salts) else { return nil }
+        guard former == (salts, frames), WALIndex.isNext(next, to: salts) else { return nil }
         var found = self
         (found.salts, found.frames) = (next, 0)
         return found
@@ -85,8 +85,8 @@ struct PageWitness: Hashable {
 
     /// True when the database is proven to be another one than the log was begun for.
     func isContradicted(by connection: Connection) -> Bool {
-        guard let index = LogIndex(connection), index.frames > 0, index.salts == salts, let log = connection.logFile,
-            let database = connection.databaseFile, let pageBytes = LogHeader.readPageBytes(log, database)
+        guard let index = WALIndex(connection), index.frames > 0, index.salts == salts, let log = connection.logFile,
+            let database = connection.databaseFile, let pageBytes = WALHeader.readPageBytes(log, database)
         else { return false }
         // What the database no longer needed may have been cut off, and may be there again as a hole.
         let hole = Self.sectors([UInt8](repeating: 0, count: Int(pageBytes)))[0]
@@ -98,12 +98,12 @@ struct PageWitness: Hashable {
         }
         // Frames behind the end that SQLite sees count as well: they may have been moved before the log was damaged.
         var frame: Int64 = 0
-        while !foreign.isEmpty, LogHeader.hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) || frame < index.frames {
+        while !foreign.isEmpty, WALHeader.hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) || frame < index.frames {
             defer { frame += 1 }
-            guard let number = LogHeader.readPage(log, ofFrame: frame, pageBytes: pageBytes), let changed = foreign[number] else {
+            guard let number = WALHeader.readPage(log, ofFrame: frame, pageBytes: pageBytes), let changed = foreign[number] else {
                 continue
             }
-            let moved = LogHeader.readContent(log, ofFrame: frame, pageBytes: pageBytes).map(Self.sectors)
+            let moved = WALHeader.readContent(log, ofFrame: frame, pageBytes: pageBytes).map(Self.sectors)
             let left = zip(changed, moved ?? []).map { $0 == $1 ? nil : $0 }
             // An eighth of a larger page may be torn itself.
             let isExplained = pageBytes > 4_096 || left.allSatisfy { $0 == nil }
@@ -113,7 +113,7 @@ struct PageWitness: Hashable {
     }
 
     private static func sectors(of page: UInt32, _ database: UnsafeMutablePointer<sqlite3_file>, pageBytes: Int64) -> [UInt64]? {
-        LogHeader.read(database, Int(pageBytes), at: (Int64(page) - 1) * pageBytes).map(sectors)
+        WALHeader.read(database, Int(pageBytes), at: (Int64(page) - 1) * pageBytes).map(sectors)
     }
 
     /// Two sectors at a time: a hasher waits for its own multiplications.

@@ -89,7 +89,7 @@ final class ReservationFile {
         var system: Int32 = 0
         if isOpen, code & 0xFF == SQLITE_IOERR || code & 0xFF == SQLITE_FULL {
             _ = handle.pointee.pMethods.pointee.xFileControl(handle, SQLITE_FCNTL_LAST_ERRNO, &system)
-            if let reason = StoreError.wantOfRoom([system]) {
+            if let reason = StoreError.outOfSpaceReason([system]) {
                 return .sqlite(
                     code: SQLITE_FULL, message: "\(name): the reservation of version numbers cannot be \(what): \(reason)", sql: nil)
             }

@@ -29,11 +29,11 @@ struct BufferedImport {
         self.apply = apply
     }
 
-    mutating func run(_ pace: TakeOverPace) throws(StoreError) {
-        pace.begin("merging buffered changes")
+    mutating func run(_ progress: ImportProgress) throws(StoreError) {
+        progress.begin("merging buffered changes")
         for span in try spans() {
             var next = span.sequences.lowerBound
-            while next <= span.sequences.upperBound, let chunk = try chunk(of: span, from: next, pace) {
+            while next <= span.sequences.upperBound, let chunk = try chunk(of: span, from: next, progress) {
                 next = chunk.id.sequences.upperBound + 1
                 batch.append(chunk)
                 bytes += chunk.body.count
@@ -64,7 +64,7 @@ struct BufferedImport {
     }
 
     /// The chunk that starts at a sequence number; nil if it would contain a change to an unknown table or column.
-    private func chunk(of span: Span, from first: UInt64, _ pace: TakeOverPace) throws(StoreError) -> Chunk? {
+    private func chunk(of span: Span, from first: UInt64, _ progress: ImportProgress) throws(StoreError) -> Chunk? {
         let changes = try replica.connection.statement(
             """
             SELECT seq, "table", pk, cl, cid, col_version, val, CAST(val AS TEXT) FROM __corro_buffered_changes
@@ -81,7 +81,7 @@ struct BufferedImport {
                 last = changes.unsigned(0) - 1
                 break
             }
-            pace.advance()
+            progress.advance()
             guard add(changes, to: &changeset) else { return nil }
             size += 8 + changes.bytes(2).count + changes.bytes(7).count
         }

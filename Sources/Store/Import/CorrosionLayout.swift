@@ -51,7 +51,8 @@ struct CorrosionLayout {
         try expect("crsql_master", ["key", "value"])
         try expect("crsql_site_id", ["site_id", "ordinal"])
         guard try !Self.isTooOld(connection) else {
-            throw refusal("the clocks of cr-sqlite before 0.16 are not read. An agent takes the rows alone, and keeps no way back")
+            throw refusal("the clocks of cr-sqlite before 0.16 are not supported. An agent imports only the rows, and keeps no original to "
+                + "roll back to")
         }
         let written = try setting("crsqlite_version")
         guard let number = written.flatMap({ Int64($0) }), number >= 0 else {
@@ -77,16 +78,16 @@ struct CorrosionLayout {
 
     /// The error for a database that cannot be imported.
     func refusal(_ reason: String) -> StoreError {
-        .corrupt(message: "\(name): this database of Corrosion is not taken over, and nothing was changed: \(reason)")
+        .corrupt(message: "\(name): this Corrosion database cannot be imported, and nothing was changed: \(reason)")
     }
 
     /// The error for an inconsistent database.
     func damage(_ what: String) -> StoreError {
-        refusal("\(what). Move it away and let this host join with an empty database, or take the file of another host")
+        refusal("\(what). Move it away and let this host join with an empty database, or use another host's database")
     }
 
     private func unknown(_ what: String) -> StoreError {
-        refusal("\(what), a layout that is not known. Those of cr-sqlite 0.16 to 0.18 are: look for a newer version of Patina")
+        refusal("\(what), which is an unknown layout. This release supports cr-sqlite 0.16 to 0.18: check for a newer version of Patina")
     }
 
     private func setting(_ key: String) throws(StoreError) -> String? {
@@ -127,7 +128,7 @@ struct CorrosionLayout {
     /// Validates the table as if a schema file declared it.
     private mutating func add(_ shape: TableShape) throws(StoreError) {
         let text = ([shape.sql] + shape.createdIndexes.compactMap(\.sql)).joined(separator: "\n;")
-        let script = try SchemaScript.judge([SchemaFile(path: "the definition of \(shape.name)", text: text)])
+        let script = try SchemaScript.validate([SchemaFile(path: "the definition of \(shape.name)", text: text)])
         guard script.refusal?.isOnlyOfLookalikes ?? true, let declaration = script.tables.first else {
             let reason = refusal("table '\(shape.name)' cannot be replicated as it is\n\(script.refusal?.description ?? text)")
             unfit.append((name: shape.name, refusal: reason))

@@ -79,7 +79,7 @@ struct CorrosionRows {
             if rows.isNull(6), !rows.isNull(5) {
                 guard rows.bytes(5).count == HashedKey.hashBytes else {
                     throw layout.refusal(
-                        "the hashed_pk of table '\(shape.name)' has \(rows.bytes(5).count) bytes, a layout that is not known")
+                        "the hashed_pk of table '\(shape.name)' has \(rows.bytes(5).count) bytes, which is an unknown layout")
                 }
                 row.key = HashedKey.make(hash: rows.blob(5))
                 counts.deletionsWithoutKey += 1
@@ -107,7 +107,7 @@ struct CorrosionRows {
             var row = Row(rowid: rows.integer(0), key: Self.key(of: rows, from: 1, count: keyCount))
             if try readClock(of: &row, rows, lookup) { known += 1 }
             guard row.causalLength & 1 == 1 else {
-                throw layout.damage("table '\(shape.name)' has the row \(rules.key(of: rows, from: 1)), which its clocks call deleted")
+                throw layout.damage("table '\(shape.name)' has the row \(rules.key(of: rows, from: 1)), which its clocks mark as deleted")
             }
             if row.marks.isEmpty {
                 // With column version 0, any other node's write to the row wins, as it would in cr-sqlite.
@@ -138,12 +138,12 @@ struct CorrosionRows {
         let cells: PreparedStatement
         /// Gives the causal length of a deletion; nil where the sentinel has it.
         var deletion: PreparedStatement?
-        let columnsByName: NamedNumbers
+        let columnsByName: NameIndex
         var columnsByID: [Int64: Int] = [:]
 
         init(_ rows: CorrosionRows) throws(StoreError) {
             let (connection, table) = (rows.connection, rows.table)
-            columnsByName = NamedNumbers(rows.shape.replicatedColumns.map(\.name))
+            columnsByName = NameIndex(rows.shape.replicatedColumns.map(\.name))
             let isKey = rows.keyNames.enumerated().map { "\($0.element) = ?\($0.offset + 1)" }.joined(separator: " AND ")
             switch table.clocks {
             case .first(let hasTimestamps):
@@ -233,7 +233,7 @@ struct CorrosionRows {
         guard let site = sites[row.integer(1)] else {
             throw layout.damage("a clock of table '\(shape.name)' names the site \(row.integer(1)), which crsql_site_id does not have")
         }
-        guard row.unsigned(2) <= CorrosionBooks.lastVersion, row.unsigned(3) <= ImportedVersions.lastSequence else {
+        guard row.unsigned(2) <= CorrosionBookkeeping.lastVersion, row.unsigned(3) <= ImportedVersions.lastSequence else {
             throw layout.damage("a clock of table '\(shape.name)' has the db_version \(row.integer(2)) and the seq \(row.integer(3))")
         }
         (mark.site, mark.version, mark.sequence, mark.timestamp) = (site, row.unsigned(2), row.unsigned(3), row.timestamp(4))

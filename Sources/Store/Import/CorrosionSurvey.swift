@@ -47,18 +47,18 @@ package struct CorrosionSurvey: Sendable {
     static func bytesNeeded(for bytes: Int64) -> Int64 { 2 * bytes }
 
     /// - Throws: `StoreError.corrupt` if the database cannot be imported, or a schema error if the schema does not fit its tables.
-    init(_ connection: Connection, path: String, _ settings: TakeOverSettings, _ pace: TakeOverPace) throws(StoreError) {
+    init(_ connection: Connection, path: String, _ settings: ImportSettings, _ progress: ImportProgress) throws(StoreError) {
         // The indexes are evaluated with the functions that the agent has.
-        connection.addNewerFunctions()
+        connection.addBackportedFunctions()
         try connection.execute("BEGIN")
         defer { connection.rollBack() }
         let found = try CorrosionLayout(connection, name: path)
-        let books = try CorrosionBooks(found, own: found.own ?? ActorID(high: 0, low: 0))
+        let bookkeeping = try CorrosionBookkeeping(found, own: found.own ?? ActorID(high: 0, low: 0))
         self.path = path
         bytes = try connection.integer("PRAGMA page_count") * connection.integer("PRAGMA page_size")
         (release, layout, actor, keepsVersions) = (found.release, found.writeVersion == 3 ? 2 : 1, found.own, found.hasVersions)
         isUnclean = CopyFile.size(path + "-wal") ?? 0 > 0
-        (partialVersions, members, clusterID) = (books.partialVersions, books.members.count, books.clusterID)
+        (partialVersions, members, clusterID) = (bookkeeping.partialVersions, bookkeeping.members.count, bookkeeping.clusterID)
         leftTables = found.unfit.map { $0.name }
         let wanted = try SchemaScript(settings.schema).tables
         // Without schema files, every table is assumed to be needed.
@@ -71,19 +71,19 @@ package struct CorrosionSurvey: Sendable {
             _ = try TableChange(declared, present.shape, DefaultValues(), allowDestructive: settings.allowsDestruction)
         }
         failingIndexes = try DerivedData.failures(of: try DerivedData(connection).indexes, connection)
-        var complete = books.complete
+        var complete = bookkeeping.complete
         for table in found.tables {
-            pace.begin("checking table \(table.shape.name)")
+            progress.begin("checking table \(table.shape.name)")
             tables.append(
-                try CorrosionRows(layout: found, table: table, sites: books.sites).read { (row) throws(StoreError) in
-                    pace.advance()
+                try CorrosionRows(layout: found, table: table, sites: bookkeeping.sites).read { (row) throws(StoreError) in
+                    progress.advance()
                     for mark in row.marks where mark.version > 0 && !complete[mark.site].contains(mark.version) {
                         complete[mark.site].insert(mark.version)
                     }
                 })
         }
-        for (site, writer) in books.actors.enumerated() {
-            let head = max(books.heads[site], complete[site].max ?? 0)
+        for (site, writer) in bookkeeping.actors.enumerated() {
+            let head = max(bookkeeping.heads[site], complete[site].max ?? 0)
             guard head > 0 else { continue }
             heads.append((writer, head))
             if site > 0 { missingVersions += complete[site].gaps(in: 1...head).ranges.reduce(0) { $0 + UInt64($1.count) } }
@@ -92,29 +92,30 @@ package struct CorrosionSurvey: Sendable {
 
     /// The survey as lines of text for the operator.
     package var sentences: [String] {
-        var lines = ["\(path) is a database of Corrosion (cr-sqlite \(release), layout \(layout)) of \(bytes) bytes"]
+        var lines = ["\(path) is a Corrosion database (cr-sqlite \(release), layout \(layout)) of \(bytes) bytes"]
         for table in tables {
             var line = "table \(table.name): \(Self.count(table.rows, "row")) and \(Self.count(table.deletions, "deletion")) are kept"
-            if table.deletionsWithoutKey > 0 { line += "; known by a hash of the key alone: \(table.deletionsWithoutKey)" }
-            if table.rowsWithoutClock > 0 { line += "; rows without a clock, which are sent to the others now: \(table.rowsWithoutClock)" }
+            if table.deletionsWithoutKey > 0 { line += "; deletions known only by a hash of the key: \(table.deletionsWithoutKey)" }
+            if table.rowsWithoutClock > 0 { line += "; rows without a clock, which will now be replicated: \(table.rowsWithoutClock)" }
             if table.clocksWithoutRow > 0 { line += "; clocks without a row, which are left out: \(table.clocksWithoutRow)" }
             lines.append(line)
         }
         lines += failingIndexes.map { "\($0); the index is suspended until that row is corrected or deleted" }
-        for name in leftTables { lines.append("table \(name) cannot be replicated and is not declared: its rows stay, at this host alone") }
+        for name in leftTables { lines.append("table \(name) cannot be replicated and is not declared: its rows stay on this host only") }
         lines.append(
-            actor.map { "the node stays the actor \($0)" } ?? "it is a backup without an actor of its own: the node takes a new one")
+            actor.map { "the node keeps the actor ID \($0)" } ?? "this is a backup without an actor ID: the node gets a new one")
         if keepsVersions {
             lines.append(
-                "who wrote each cell is kept, with the versions of \(Self.count(heads.count, "actor")); versions that are asked of other "
-                    + "nodes: \(missingVersions), of which pieces are here: \(partialVersions)")
+                "the writer of each cell is kept, with the versions of \(Self.count(heads.count, "actor")); versions to fetch "
+                    + "from other nodes: \(missingVersions), of which partly received: \(partialVersions)")
         } else {
-            lines.append("it does not say which versions of other nodes it has: who wins is kept, and all is sent to the others once")
+            lines.append("the database does not record which versions of other nodes it has: conflicts resolve as before, and all rows are "
+                + "sent to the other nodes once")
         }
         if isUnclean, actor != nil {
             lines.append(
-                "Corrosion was not stopped cleanly, or still runs: peers may have versions of this node that the file lacks, so its "
-                    + "numbers go on far above them. Nothing that Corrosion writes from now on is taken over")
+                "Corrosion was not stopped cleanly, or is still running: peers may have versions of this node that the file "
+                    + "lacks, so its version numbers continue far above them. Later writes by Corrosion are not imported")
         }
         lines.append("\(Self.count(members, "member")) remembered; cluster id \(clusterID.map { "\($0)" } ?? "as configured")")
         return lines

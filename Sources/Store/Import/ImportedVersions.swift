@@ -102,13 +102,13 @@ struct ImportedVersions {
     /// so the move overrides no later write.
     ///
     /// - Parameter isUnclean: peers may have versions of this node that the database lacks.
-    mutating func finish(isUnclean: Bool, _ pace: TakeOverPace) throws(StoreError) {
+    mutating func finish(isUnclean: Bool, _ progress: ImportProgress) throws(StoreError) {
         let (connection, head) = (replica.connection, complete[replica.ownSite].max ?? 0)
         if head > 0 { complete[replica.ownSite].insert(1...head) }
         let facts = VersionPlan.Facts(
             actor: replica.actor, generation: 0, head: head, newest: nil, isRestored: isUnclean, wall: replica.options.wallClock())
         nextVersion = VersionPlan(facts, found: nil).floor + 1
-        pace.begin("listing the rows of each version")
+        progress.begin("listing the rows of each version")
         try connection.execute("CREATE TABLE __corro_ambiguous (id INTEGER PRIMARY KEY)")
         try connection.execute(
             """
@@ -123,7 +123,7 @@ struct ImportedVersions {
             """)
         var listing: Listing?
         while try notes.step() {
-            pace.advance()
+            progress.advance()
             guard let table = replica.catalog.table(withID: notes.integer(3)) else { preconditionFailure("notes are of known tables") }
             let (site, version) = (Int(notes.unsigned(0) >> Bookkeeping.versionBits), Bookkeeping.version(ofID: notes.integer(0)))
             let row: ListedRow =

@@ -41,7 +41,7 @@ extension ApplyBatch {
         _ chunk: Chunk, _ merger: inout RowMerger, _ keys: inout KeyPageWriter, _ catalog: Catalog
     ) throws(MergeFailure) {
         let inserted = InsertedRows([chunk], catalog: catalog)
-        if inserted == nil, !merger.clocks.connection.isForeignlyShaped, let updated = UpdatedRows([chunk], catalog: catalog) {
+        if inserted == nil, !merger.clocks.connection.hasForeignTriggersOrStatistics, let updated = UpdatedRows([chunk], catalog: catalog) {
             for start in stride(from: 0, to: updated.rows.count, by: KeyPages.pageRows) {
                 try UpdateMerger.merge(updated, start..<min(updated.rows.count, start + KeyPages.pageRows), with: &merger)
                 do { try keys.add(merger.takeKeys(), first: updated.sequences(of: start).lowerBound) } catch { throw .store(error) }

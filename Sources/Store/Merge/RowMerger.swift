@@ -187,7 +187,7 @@ struct RowMerger {
         for offset in key.indices { try insert.bindBorrowed(Int32(offset + 1), key[offset]) }
         for offset in row.cells.indices { try insert.bindBorrowed(Int32(key.count + offset + 1), row.cells[offset].value) }
         let isTaken = try withExtendedLifetime((row, key)) { () throws(StoreError) in try Self.isTaken(insert, table) }
-        insert.forgetBorrowed()
+        insert.clearBindings()
         guard isTaken, sqlite3_changes(insert.connection.handle) > 0 else {
             expectsNewRows = false
             return false
@@ -234,7 +234,7 @@ struct RowMerger {
         let table = inserted.table
         do throws(StoreError) {
             let statement = try table.statements(.insertUnlessThere)
-            defer { statement.forgetBorrowed() }
+            defer { statement.clearBindings() }
             var done = rows.lowerBound
             var batch = ClockBatch(clocks, isOfOne: rows.count == 1)
             while done < rows.upperBound {
@@ -361,7 +361,7 @@ struct RowMerger {
     private func update(_ winners: [Int], _ row: RowChange, _ table: Table, _ key: [Value], _ rowid: Int64) throws(StoreError) -> Bool {
         let update = try table.statements.update(winners.map { row.cells[$0].column })
         let first = try table.bindRow(update, rowid, key)
-        defer { update.forgetLarge() }
+        defer { update.clearLargeBindings() }
         for (offset, winner) in winners.enumerated() { try update.bindSparingly(first + Int32(offset), row.cells[winner].value) }
         return try withExtendedLifetime(row) { () throws(StoreError) in try Self.isTaken(update, table) }
     }
@@ -385,7 +385,7 @@ struct RowMerger {
     ) throws(StoreError) -> String? {
         do throws(StoreError) {
             let insert = try table.statements.insert(winners.map { row.cells[$0].column })
-            defer { insert.forgetLarge() }
+            defer { insert.clearLargeBindings() }
             for (offset, value) in key.enumerated() { try insert.bind(Int32(offset + 1), value) }
             for (offset, winner) in winners.enumerated() {
                 try insert.bindSparingly(Int32(key.count + offset + 1), row.cells[winner].value)

@@ -38,21 +38,21 @@ package final class SharedPages: @unchecked Sendable {
     /// - Returns: true the first time: then it is the database of `actor`, opened once.
     func attach(to connection: Connection, as actor: ActorID) -> Bool {
         guard !isHandedOver, let file = connection.databaseFile else { return false }
-        FileFront(before: file, self) { methods in
-            methods.xClose = { FileFront<SharedPages>.close($0) }
+        FileShim(before: file, self) { methods in
+            methods.xClose = { FileShim<SharedPages>.close($0) }
             methods.xRead = { file, target, count, offset in
-                FileFront<SharedPages>(of: file).state.read(
+                FileShim<SharedPages>(of: file).state.read(
                     UnsafeMutableRawBufferPointer(start: target, count: Int(count)), at: Int(offset))
             }
             methods.xWrite = { file, source, count, offset in
-                FileFront<SharedPages>(of: file).state.write(UnsafeRawBufferPointer(start: source, count: Int(count)), at: Int(offset))
+                FileShim<SharedPages>(of: file).state.write(UnsafeRawBufferPointer(start: source, count: Int(count)), at: Int(offset))
             }
             methods.xTruncate = { file, size in
-                FileFront<SharedPages>(of: file).state.truncate(to: Int(size))
+                FileShim<SharedPages>(of: file).state.truncate(to: Int(size))
                 return SQLITE_OK
             }
             methods.xFileSize = { file, size in
-                size?.pointee = Int64(FileFront<SharedPages>(of: file).state.bytes)
+                size?.pointee = Int64(FileShim<SharedPages>(of: file).state.bytes)
                 return SQLITE_OK
             }
         }
@@ -67,7 +67,7 @@ package final class SharedPages: @unchecked Sendable {
     /// Leaves the content to SQLite, where other connections find it. Between transactions of the connection that it is attached to.
     func handOver(_ connection: Connection) throws(StoreError) {
         guard !isHandedOver, let file = connection.databaseFile else { return }
-        let front = FileFront<SharedPages>(of: file)
+        let front = FileShim<SharedPages>(of: file)
         var all = [UInt8](repeating: 0, count: bytes)
         let code = all.withUnsafeMutableBytes { all in
             _ = read(all, at: 0)

@@ -63,7 +63,7 @@ public struct StoreOptions: Sendable {
     /// Tells the file from its copies where no file system does: on a simulated disk.
     package var home: Int64?
     /// For the case that the database is one of Corrosion.
-    package var takeOver: TakeOverSettings?
+    package var takeOver: ImportSettings?
     /// False for the copy in which that is done.
     var takesOverCorrosion = true
 
@@ -84,7 +84,7 @@ public struct StoreOptions: Sendable {
     /// For the tests that must see what happens without it: no reservation of version numbers is kept.
     var reservesVersions = true
     /// The pages of a transaction reach the log of a database file in one system call.
-    var joinsLogWrites = true
+    var coalescesWALWrites = true
 
     public init() {}
 

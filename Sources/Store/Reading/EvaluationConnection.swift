@@ -95,9 +95,9 @@ package final class EvaluationConnection {
         }
         let others = try connection.prepareUncached(
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
-        var unfollowed: Set<String> = []
-        while try others.step() { unfollowed.insert(others.text(0)) }
-        authorizer.unfollowed = unfollowed.subtracting(followed.map { folded($0.name) }).subtracting(QueryAuthorizer.tableFunctions)
+        var uncapturedTables: Set<String> = []
+        while try others.step() { uncapturedTables.insert(others.text(0)) }
+        authorizer.uncapturedTables = uncapturedTables.subtracting(followed.map { folded($0.name) }).subtracting(QueryAuthorizer.tableFunctions)
         return followed
     }
 
@@ -164,7 +164,7 @@ package final class EvaluationConnection {
     /// The functions that make one value of many rows, in lower case.
     package func aggregates() throws(StoreError) -> Set<String> {
         let statement = try connection.prepareUncached("SELECT lower(name) FROM pragma_function_list WHERE type <> 's'")
-        var result: Set<String> = Set(["min", "max"] + NewerFunctions.aggregates)
+        var result: Set<String> = Set(["min", "max"] + BackportedFunctions.aggregates)
         while try statement.step() { result.insert(statement.text(0)) }
         return result
     }
@@ -183,10 +183,10 @@ package final class EvaluationConnection {
 
     /// Throws unless a token may follow the query.
     package func admit(_ sql: String, _ rights: Rights) throws(StoreError) {
-        let hold = try SchemaHold(connection)
+        let hold = try SchemaPin(connection)
         defer { withExtendedLifetime(hold) {} }
         let visible = try visibleSchemas.schema(for: rights, of: connection, version: hold.version)
-        _ = try QueryMemory.countedForFollowing { () throws(StoreError) in try visible.admit(sql) }
+        _ = try QueryMemory.countedForSubscription { () throws(StoreError) in try visible.admit(sql) }
     }
 
     /// Compiles a user's query. Throws `StoreError` for what SQLite does not take, and `.statementRefused` for what cannot be followed.
@@ -196,7 +196,7 @@ package final class EvaluationConnection {
         let prepared: PreparedStatement
         do throws(StoreError) {
             // Of a few hundred bytes SQLite may make a statement of gigabytes.
-            prepared = try QueryMemory.countedForFollowing { () throws(StoreError) in try connection.userStatement(statement.sql) }
+            prepared = try QueryMemory.countedForSubscription { () throws(StoreError) in try connection.userStatement(statement.sql) }
         } catch {
             if let refusal = authorizer.refusal { throw .statementRefused(message: refusal, sql: statement.sql) }
             throw error
@@ -218,7 +218,7 @@ package final class EvaluationConnection {
 
     /// Compiles a followed query, or a part of it, as `examine` does.
     package func compile(_ sql: String) throws(StoreError) -> PreparedStatement {
-        guard DateCalls.mayBe(in: sql), let calls = try NewerCalls.fit(Array(sql.utf8)),
+        guard DateRewriter.mayBe(in: sql), let calls = try SQLRewriter.fit(Array(sql.utf8)),
             let statement = try? connection.prepareUncached(String(decoding: calls.text, as: UTF8.self))
         else { return try connection.prepareUncached(sql) }
         return statement
@@ -280,7 +280,7 @@ package final class EvaluationConnection {
         }
         // What may take long may take much, and is not to use up what is kept for the others.
         return try connection.interrupter.watching(until: isOver) { () throws(StoreError) in
-            try sortsOnDisk ? QueryMemory.counted(body) : QueryMemory.countedForFollowing(body)
+            try sortsOnDisk ? QueryMemory.counted(body) : QueryMemory.countedForSubscription(body)
         }
     }
 

@@ -27,7 +27,7 @@ final class IndexAlarm: CorruptionDiagnoser, Sendable {
         guard case .corrupt = error, let path else { return error }
         if !isRaised {
             guard checks.add(1, ordering: .relaxed).newValue <= Self.checkLimit,
-                QueryMemory.forPages({ (try? Self.hasSoundPages(path)) ?? false })
+                QueryMemory.uncharged({ (try? Self.hasSoundPages(path)) ?? false })
             else { return error }
             raised.store(true, ordering: .relaxed)
         }
@@ -38,7 +38,7 @@ final class IndexAlarm: CorruptionDiagnoser, Sendable {
     private static func hasSoundPages(_ path: String) throws(StoreError) -> Bool {
         let connection = try Connection(.file(path), readOnly: true, userStatementLimit: 0, definesGuard: true)
         defer { connection.close() }
-        connection.addNewerFunctions()
+        connection.addBackportedFunctions()
         var check = IntegrityCheck(connection, comparesIndexes: false)
         return try check.run().isEmpty
     }

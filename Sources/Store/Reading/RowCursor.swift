@@ -58,7 +58,7 @@ public final class RowCursor {
             }
             try begin(statement)
         } catch {
-            if compilations != nil, error.isOfLateFunctions { return try firstCells() }
+            if compilations != nil, error.needsRetryWithBackports { return try firstCells() }
             finish()
             throw error
         }

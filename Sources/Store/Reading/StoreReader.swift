@@ -26,7 +26,7 @@ public struct ReaderSource: Sendable {
     public func note(_ absent: AbsentVersions) { notes.note(absent) }
 
     /// Lets queries see what a node notes of its members, from now on.
-    package func show(_ members: MemberNotes) { notes.members = members }
+    package func show(_ members: MemberDetails) { notes.members = members }
 
     /// Makes an empty file for what is taken out of the database, unless there is one: for nobody who may not read the database itself.
     public func makeFile(_ path: String) {
@@ -114,7 +114,7 @@ public final class StoreReader {
         guard !isClosed else { throw .closed }
         // In this order: what was read of the schema must not be older than the epoch that it is noted for.
         if epoch.current != knownEpoch { try forgetSchema() }
-        let hold = try SchemaHold(connection)
+        let hold = try SchemaPin(connection)
         let visible = try visibleSchemas.schema(for: bearer.rights, of: connection, version: hold.version)
         guard let own = try visible.admit(statement.sql) else {
             let cursor = try prepare(statement)

@@ -1,20 +1,20 @@
 import CSQLite
 import Glibc
 
-/// Finds out, while SQLite compiles a query, why it cannot be followed.
+/// The SQLite authorizer for subscription queries. It rejects queries whose results can change without a captured write, and records why.
 final class QueryAuthorizer {
-    /// Looks only while this is set: at a user's query.
+    /// Set only while a client's query is compiled.
     var isWatching = false
     private(set) var refusal: String?
 
     private static let changing: Set<String> = [
         "random", "randomblob", "changes", "total_changes", "last_insert_rowid", "crsql_db_version",
     ]
-    /// What stands for a table and always gives the same for the same arguments.
+    /// The table-valued functions that are deterministic.
     static let tableFunctions: Set<String> = ["json_each", "json_tree", "generate_series", "unnest", "corro_unnest"]
 
-    /// Tables whose changes nobody tells. All others are replicated, or parts of the query itself, which SQLite names here as well.
-    var unfollowed: Set<String> = []
+    /// The tables whose changes are not captured. Any other name is a replicated table or a subquery, which SQLite also reports here.
+    var uncapturedTables: Set<String> = []
 
     func install(_ connection: OpaquePointer) {
         sqlite3_set_authorizer(
@@ -39,13 +39,15 @@ final class QueryAuthorizer {
             guard let first else { return true }
             let table = folded(String(cString: first))
             if let second, strcmp(second, "ROWID") == 0, !Self.tableFunctions.contains(table) {
-                // SQLite says so too when it connects a table function. A query that reads the schema is refused for more than this.
+                // SQLite also reports this when it connects a table-valued function. A query that really reads the schema is rejected
+                // below.
                 if table == "sqlite_master" { return true }
-                refuse("the rowid of \(String(cString: first)) is not its key, and changes without a write: name the key's columns instead")
+                refuse("the rowid of \(String(cString: first)) is not its key, and can change without a write: use the primary key "
+                    + "columns instead")
                 return false
             }
-            if !unfollowed.contains(table) && !table.hasPrefix("sqlite_") && !table.hasPrefix("pragma_") { return true }
-            refuse("table not found in schema: \(String(cString: first)); queries on other tables cannot be followed")
+            if !uncapturedTables.contains(table) && !table.hasPrefix("sqlite_") && !table.hasPrefix("pragma_") { return true }
+            refuse("table not found in schema: \(String(cString: first)); subscriptions can read only replicated tables")
         case SQLITE_FUNCTION:
             guard let second else { return true }
             if let reason = AllowedSQL.refusal(of: second) {
@@ -53,13 +55,13 @@ final class QueryAuthorizer {
                 return false
             }
             guard Self.changing.contains(String(cString: second)) else { return true }
-            refuse("\(String(cString: second))() gives another value each time: a query with it cannot be followed")
-        case SQLITE_PRAGMA: refuse("PRAGMA cannot be followed")
+            refuse("\(String(cString: second))() is not deterministic, so a subscription cannot use it")
+        case SQLITE_PRAGMA: refuse("only a SELECT can be used in a subscription")
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:
-            // SQLite says so when it connects a table-valued function.
+            // SQLite reports these when it connects a table-valued function.
             if let first, ["sqlite_master", "sqlite_temp_master", "sqlite_schema"].contains(String(cString: first)) { return true }
-            refuse("only a SELECT can be followed")
-        default: refuse("only a SELECT can be followed")
+            refuse("only a SELECT can be used in a subscription")
+        default: refuse("only a SELECT can be used in a subscription")
         }
         return false
     }

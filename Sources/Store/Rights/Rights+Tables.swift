@@ -20,12 +20,12 @@ extension Rights {
 
     package func mayWrite(_ table: String) -> Bool { !Self.isOfNode(table) && write.lists(table) }
 
-    package func mayFollow(_ table: String) -> Bool {
+    package func maySubscribe(_ table: String) -> Bool {
         Self.isOfNode(table) ? administers && folded(table) == Self.members : follow.lists(table)
     }
 
     /// Whether the token may see that the table exists, and its definition.
-    package func mayKnow(_ table: String) -> Bool { mayRead(table) || mayWrite(table) || mayFollow(table) }
+    package func mayKnow(_ table: String) -> Bool { mayRead(table) || mayWrite(table) || maySubscribe(table) }
 
     package var readsEverything: Bool { administers && read == .all }
     package var followsEverything: Bool { administers && follow == .all }
@@ -36,9 +36,9 @@ extension Rights {
     func seesTheSame(as other: Rights, for purpose: VisibleSchema.Purpose) -> Bool {
         guard administers == other.administers else { return false }
         let (ours, theirs) = purpose == .following ? (follow, other.follow) : (read, other.read)
-        guard ours.isSpelled(as: theirs) else { return false }
+        guard ours.hasSameNames(as: theirs) else { return false }
         if knowsAllTables, other.knowsAllTables { return true }
-        return read.isSpelled(as: other.read) && write.isSpelled(as: other.write) && follow.isSpelled(as: other.follow)
+        return read.hasSameNames(as: other.read) && write.hasSameNames(as: other.write) && follow.hasSameNames(as: other.follow)
     }
 
     private var knowsAllTables: Bool { read == .all || write == .all || follow == .all }
@@ -56,7 +56,7 @@ extension Rights.Tables {
         return names.contains { $0.utf8.elementsEqual(table.utf8) }
     }
 
-    func isSpelled(as other: Self) -> Bool {
+    func hasSameNames(as other: Self) -> Bool {
         guard case .named(let ours) = self, case .named(let theirs) = other else { return self == other }
         return ours.elementsEqual(theirs) { $0.utf8.elementsEqual($1.utf8) }
     }

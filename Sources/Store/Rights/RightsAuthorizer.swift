@@ -33,7 +33,7 @@ final class RightsAuthorizer {
             { context, action, first, second, _, _ in
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<RightsAuthorizer>.fromOpaque(context).takeUnretainedValue()
-                guard authorizer.isWatching, let refusal = authorizer.judge(action, first, second) else { return SQLITE_OK }
+                guard authorizer.isWatching, let refusal = authorizer.check(action, first, second) else { return SQLITE_OK }
                 authorizer.refusal = authorizer.refusal ?? refusal
                 return SQLITE_DENY
             }, Unmanaged.passUnretained(self).toOpaque())
@@ -49,7 +49,7 @@ final class RightsAuthorizer {
     func remove(_ table: String) { present.remove(Self.key(table)) }
     func has(_ table: String) -> Bool { present.contains(Self.key(table)) }
     func forbidWriting(_ table: String) { unwritable.insert(Self.key(table)) }
-    func mayRead(_ table: String) -> Bool { purpose == .following ? rights.mayFollow(table) : rights.mayRead(table) }
+    func mayRead(_ table: String) -> Bool { purpose == .following ? rights.maySubscribe(table) : rights.mayRead(table) }
 
     // MARK: Refusals
 
@@ -63,16 +63,16 @@ final class RightsAuthorizer {
         case .query: .forbidden("the token \(rights.name) may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
         case .transaction:
             .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
-        case .following: .statementRefused(message: "only a SELECT can be followed", sql: sql)
+        case .following: .statementRefused(message: "only a SELECT can be used in a subscription", sql: sql)
         }
     }
 
-    private func judge(_ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?) -> StoreError? {
+    private func check(_ action: Int32, _ first: UnsafePointer<CChar>?, _ second: UnsafePointer<CChar>?) -> StoreError? {
         let name = first.map { String(cString: $0) } ?? ""
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
-        case SQLITE_READ: return judgeReading(name, column: second.map { String(cString: $0) } ?? "")
-        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: return judgeWriting(name, isInsert: action == SQLITE_INSERT)
+        case SQLITE_READ: return checkRead(name, column: second.map { String(cString: $0) } ?? "")
+        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: return checkWrite(name, isInsert: action == SQLITE_INSERT)
         case SQLITE_FUNCTION:
             guard let second else { return refusalOfKind }
             if let reason = AllowedSQL.refusal(of: second) { return .statementRefused(message: reason, sql: sql) }
@@ -85,7 +85,7 @@ final class RightsAuthorizer {
         }
     }
 
-    private func judgeReading(_ table: String, column: String) -> StoreError? {
+    private func checkRead(_ table: String, column: String) -> StoreError? {
         let name = folded(table)
         if has(name) { return mayRead(name) ? nil : refusal(toRead: table) }
         if Self.schemaTables.contains(name) {
@@ -103,7 +103,7 @@ final class RightsAuthorizer {
         return .statementRefused(message: "the query uses no column of \(table): name one, as in count(column)", sql: sql)
     }
 
-    private func judgeWriting(_ table: String, isInsert: Bool) -> StoreError? {
+    private func checkWrite(_ table: String, isInsert: Bool) -> StoreError? {
         // SQLite reports this when it connects a table-valued function, and itself rejects real writes to these tables.
         if Self.schemaTables.contains(table) { return nil }
         guard purpose == .transaction else { return purpose == .query ? .notReadOnly : refusalOfKind }

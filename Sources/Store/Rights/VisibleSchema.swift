@@ -39,7 +39,7 @@ final class VisibleSchema {
     /// The size limits of values and patterns in a query about the schema, because LIKE cannot be interrupted.
     private static let (longestValue, longestPattern): (Int32, Int32) = (4 << 20, 250)
     /// The VDBE instructions between two checks for interruption. This is less than one row takes, whose LIKE may run for a second.
-    private static let stepsBetweenLooks: Int32 = 4
+    private static let stepsBetweenChecks: Int32 = 4
 
     /// - Parameter real: its schema is read, in the snapshot in which the statements will run.
     init(_ rights: Rights, for purpose: Purpose, of real: Connection) throws(StoreError) {
@@ -55,7 +55,7 @@ final class VisibleSchema {
         try QueryFunctions.install(on: connection)
         authorizer.install(connection.handle)
         // Interruptions are sent to the real connection only.
-        sqlite3_progress_handler(connection.handle, Self.stepsBetweenLooks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
+        sqlite3_progress_handler(connection.handle, Self.stepsBetweenChecks, { _ in Interrupter.endsStatementOfThread ? 1 : 0 }, nil)
         try copy(try Definition.all(of: real))
         try connection.execute("PRAGMA query_only = ON")
         let definitions = Int(try connection.integer("SELECT count(*) FROM sqlite_schema"))
@@ -72,7 +72,7 @@ final class VisibleSchema {
 
     /// Switches to another token that sees the same tables. If its write rights differ, earlier authorizations are discarded.
     func adopt(_ other: Rights) {
-        if purpose == .transaction, !rights.write.isSpelled(as: other.write) {
+        if purpose == .transaction, !rights.write.hasSameNames(as: other.write) {
             (authorizer.rights, passed, passedBytes) = (other, [], 0)
         } else if rights.name != other.name {
             // Refusals name the token.
@@ -80,7 +80,7 @@ final class VisibleSchema {
         }
     }
 
-    // MARK: The copy
+    // MARK: Copying the schema
 
     private struct Definition {
         let type: String, name: String, table: String, sql: String
@@ -216,7 +216,7 @@ final class VisibleSchema {
         case "EXPLAIN" where purpose == .query && sqlite3_stmt_isexplain(prepared.handle) == 2: return prepared
         default: throw authorizer.refusalOfKind
         }
-        try Self.demandFitted(sql, compiled: compiled)
+        try Self.requireRewritten(sql, compiled: compiled)
         if let table = authorizer.blindInsert, prepared.columnCount > 0 { throw authorizer.refusal(toRead: table) }
         let text = String(decoding: compiled[(first?.range.lowerBound ?? 0)...], as: UTF8.self)
         guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }
@@ -229,13 +229,13 @@ final class VisibleSchema {
 
     /// Requires that the rewritten text was the one compiled. A connection falls back to the original text if the rewritten one fails. Here
     /// it may have failed for lack of a table or a right, and the real database would then run it unchecked.
-    private static func demandFitted(_ sql: String, compiled: [UInt8]) throws(StoreError) {
-        guard DateCalls.mayBe(in: sql), let fitted = try NewerCalls.fit(Array(sql.utf8)), !fitted.text.starts(with: compiled) else {
+    private static func requireRewritten(_ sql: String, compiled: [UInt8]) throws(StoreError) {
+        guard DateRewriter.mayBe(in: sql), let fitted = try SQLRewriter.fit(Array(sql.utf8)), !fitted.text.starts(with: compiled) else {
             return
         }
         throw .statementRefused(
-            message: "a call of if, iif, timediff, json_each, json_tree or a date function cannot be written for this SQLite, so that "
-                + "the token's rights cannot be checked: give it plain arguments, and nest less", sql: sql)
+            message: "a call of if, iif, timediff, json_each, json_tree or a date function cannot be rewritten for this SQLite version, "
+                + "so the token's rights cannot be checked: simplify its arguments and reduce nesting", sql: sql)
     }
 
     /// Inspects the tables that the compiled program opens, to catch what the authorizer is not told. Throws for an unreadable table.

@@ -29,7 +29,7 @@ struct VisibleSchemas {
             schema.adopt(rights)
         } else {
             // It belongs to the connection, so it is not charged to the current statement.
-            schema = try QueryMemory.forPages {
+            schema = try QueryMemory.uncharged {
                 Result { () throws(StoreError) in try VisibleSchema(rights, for: purpose, of: real) }
             }.get()
             settledBytes = bytes

@@ -40,7 +40,7 @@ extension SchemaEditor {
         let (table, shape) = (plan.table, plan.table.shape)
         let old = try putAside(change.present.name)
         try run(shape.sql, at: (table.file, table.line))
-        if TableMeaning(shape).hasAutoincrement {
+        if NormalizedTable(shape).hasAutoincrement {
             // The counter went with the old table. It may be above every key that is left.
             try connection.execute("UPDATE sqlite_sequence SET name = \(quotedText(shape.name)) WHERE name = \(quotedText(old))")
         }

@@ -83,7 +83,7 @@ struct SchemaMigration {
         let editor = SchemaEditor(replica)
         let adopted = plan.tables.filter(\.isAdopted)
         // ALTER TABLE looks at the rows with expressions that it compiles while it runs.
-        if plan.tables.contains(where: { $0.change != nil }) { connection.addNewerFunctions() }
+        if plan.tables.contains(where: { $0.change != nil }) { connection.addBackportedFunctions() }
         report.adoption = try owner.write(changesMemory: true) { () throws(StoreError) in
             // Records are about the columns as they were, and so are triggers.
             try replica.clocks.fold()
@@ -96,7 +96,7 @@ struct SchemaMigration {
                 }
             }
             for name in plan.droppedTables { try editor.dropTable(name, &report) }
-            for name in plan.foregoneTables { _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: name)) }
+            for name in plan.absentDroppedTables { _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: name)) }
             try replica.reloadCatalog()
             for rebuilt in report.rebuiltTables {
                 guard let table = catalog.table(named: rebuilt.table) else { continue }

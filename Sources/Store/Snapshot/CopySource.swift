@@ -80,7 +80,7 @@ package final class CopySource {
 
     /// Not the size of its file, which stays large for a while after a bulk load; and none of a log that is all checkpointed.
     private var heldLogBytes: Int64 {
-        guard let making, let index = LogIndex(making.reader.connection), index.moved != index.frames else { return 0 }
+        guard let making, let index = WALIndex(making.reader.connection), index.backfilled != index.frames else { return 0 }
         return index.bytes
     }
 

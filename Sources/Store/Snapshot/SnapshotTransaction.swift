@@ -59,11 +59,11 @@ struct SnapshotTransaction {
         try forgetRows(for: given)
         if !copy.staged.isEmpty {
             for table in copy.staged { try table.checkFit(catalog, connection) }
-            try connection.spillingTogether { () throws(StoreError) in try StagedTable.handOver(copy.staged, connection) }
+            try connection.coalescingSpills { () throws(StoreError) in try StagedTable.handOver(copy.staged, connection) }
             try replica.reloadCatalog()
             installer = try CopyInstaller(head, copy.spool, sites: installer.sites, into: replica)
         }
-        try connection.spillingTogether { () throws(StoreError) in try installer.run() }
+        try connection.coalescingSpills { () throws(StoreError) in try installer.run() }
         try replica.reloadLedger()
         try backlog.reload()
         try merge(kept: kept.chunks, kept.empties)

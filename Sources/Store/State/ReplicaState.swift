@@ -92,7 +92,7 @@ final class ReplicaState {
         let others = try connection.integer(
             "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND instr(name, '\(Table.guardInfix)') = 0)")
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, Int32(others))
-        connection.isForeignlyShaped = try connection.hasStatisticsOfOthers() || others != 0
+        connection.hasForeignTriggersOrStatistics = try connection.hasStatisticsOfOthers() || others != 0
     }
 
     /// To be called when something was taken back. Reads the overlay again, if it has changed since it had made that many changes, and
@@ -118,7 +118,7 @@ final class ReplicaState {
             try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
         }
         // The schema may have asked for the others.
-        if connection.hasNewerFunctions { _ = NextVersionFunctions.install(on: connection) }
+        if connection.hasBackportedFunctions { _ = NextVersionFunctions.install(on: connection) }
     }
 
     // MARK: Paused tables

@@ -35,7 +35,7 @@ public enum DatabaseCheck {
             hasLog(path) ? .file(path) : .immutable(path), readOnly: true, userStatementLimit: 0, definesGuard: true)
         defer { connection.close() }
         // SQLite's check compiles the expressions of the schema while it runs.
-        connection.addNewerFunctions()
+        connection.addBackportedFunctions()
         try connection.execute("BEGIN")
         let isOurs: Bool
         do throws(StoreError) {

@@ -185,7 +185,7 @@ public final class FunctionFuzzer {
             _ = try attempt { () throws(StoreError) in try store.transact([statement]) }
             return
         }
-        let bound = StepBound(maximum: Self.stepLimit)
+        let bound = InstructionLimit(maximum: Self.stepLimit)
         bound.begin(on: reader.interrupter)
         defer { bound.end(on: reader.interrupter) }
         _ = try attempt { () throws(StoreError) in

@@ -10,7 +10,7 @@ import Testing
 
 @Suite struct MemberHistoryTests {
     private let history = MemberHistory(
-        notes: MemberNotes(cluster: 0, member: nil, hasCorrosionForms: false), wallClock: { 86_400_000_000_000 })
+        notes: MemberDetails(cluster: 0, member: nil, hasCorrosionForms: false), wallClock: { 86_400_000_000_000 })
 
     private func member(_ number: UInt16, _ state: Member.State, port: UInt16? = nil) -> Member {
         let address = Address(ipv4: 0x7F00_0001, port: port ?? number)
@@ -30,7 +30,7 @@ import Testing
         for (first, second, count) in [(Member.State.down, Member.State.left, 0), (.left, .down, 1)] {
             let seconds = Atomic<Int64>(1)
             var history = MemberHistory(
-                notes: MemberNotes(cluster: 0, member: nil, hasCorrosionForms: false),
+                notes: MemberDetails(cluster: 0, member: nil, hasCorrosionForms: false),
                 wallClock: { seconds.add(1, ordering: .relaxed).newValue * 1_000_000_000 })
             let members = [member(1, first), member(2, second, port: 1)]
             for each in members {

@@ -72,11 +72,11 @@ enum CalendarFunctions {
                 word == "now" || DateModifiers.isFraction(word)
             {
                 throw .message(
-                    "non-deterministic use of timediff(): write timediff(julianday('now'), …) where the present time may be read")
+                    "non-deterministic use of timediff(): to use the current time, write timediff(julianday('now'), …)")
             }
-            days = try SideConnection.ask("ifnull(julianday(?1), -1)", for: call) { (question) throws(CallFailure) in
-                try question.bind(1, .text(text))
-                return sqlite3_value_double(try question.answer())
+            days = try SideConnection.evaluate("ifnull(julianday(?1), -1)", for: call) { (evaluation) throws(CallFailure) in
+                try evaluation.bind(1, .text(text))
+                return sqlite3_value_double(try evaluation.answer())
             }
         }
         guard days >= 0, days < Double(end / day + 1) else { return nil }

@@ -17,7 +17,7 @@ enum DateFormats {
 
     /// Why a format of this many bytes is refused; nil when it is not.
     static func refusal(ofLength count: Int) -> String? {
-        count <= longest ? nil : "a format of strftime() has \(count) bytes, and may have \(longest)"
+        count <= longest ? nil : "the strftime() format has \(count) bytes; the limit is \(longest)"
     }
 
     static func fit(_ format: String, _ modifiers: DateModifiers) -> Fitting {
@@ -29,8 +29,8 @@ enum DateFormats {
             let letter = rest[place...].dropFirst().first.map { Character($0) }
             guard let letter, let part = part(letter, modifiers.version) else {
                 return .refused(
-                    "SQLite \(modifiers.versionText) does not know '%\(letter.map(String.init) ?? "")' in a format of strftime(): "
-                        + "there are \(always)")
+                    "SQLite \(modifiers.versionText) does not support '%\(letter.map(String.init) ?? "")' in a strftime() "
+                        + "format: use \(always)")
             }
             text += String(rest[..<place]) + part
             rest = rest[place...].dropFirst(2)

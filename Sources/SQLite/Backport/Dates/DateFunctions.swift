@@ -17,16 +17,16 @@ final class DateFunctions {
     static func install(on connection: Connection) throws(StoreError) {
         let functions = DateFunctions()
         // The functions that share `showsFractions` are not marked deterministic, so that SQLite runs them every time and in order.
-        try functions.add(DateCalls.modifierFunction, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, to: connection) { call, _, arguments in
+        try functions.add(DateRewriter.modifierFunction, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, to: connection) { call, _, arguments in
             DateFunctions.of(call)?.modifier(call, arguments, mayShow: false)
         }
-        try functions.add(DateCalls.modifierFunction, 2, SQLITE_UTF8, to: connection) { call, _, arguments in
+        try functions.add(DateRewriter.modifierFunction, 2, SQLITE_UTF8, to: connection) { call, _, arguments in
             DateFunctions.of(call)?.modifier(call, arguments, mayShow: true)
         }
-        try functions.add(DateCalls.formatFunction, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, to: connection) { call, _, arguments in
+        try functions.add(DateRewriter.formatFunction, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, to: connection) { call, _, arguments in
             DateFunctions.of(call)?.format(call, arguments)
         }
-        try functions.add(DateCalls.resultFunction, 2, SQLITE_UTF8, to: connection) { call, _, arguments in
+        try functions.add(DateRewriter.resultFunction, 2, SQLITE_UTF8, to: connection) { call, _, arguments in
             DateFunctions.of(call)?.result(call, arguments)
         }
     }
@@ -48,7 +48,7 @@ final class DateFunctions {
         guard let argument = arguments?[0], let text = sqlite3_value_text(argument) else { return }
         let count = Int(sqlite3_value_bytes(argument))
         guard count <= Self.longestModifier else {
-            return sqlite3_result_error(call, "a date modifier has \(count) bytes, and may have \(Self.longestModifier)", -1)
+            return sqlite3_result_error(call, "a date modifier has \(count) bytes; the limit is \(Self.longestModifier)", -1)
         }
         let modifier = String(decoding: UnsafeBufferPointer(start: text, count: count), as: UTF8.self)
         if !modifiers.knowsFractions, DateModifiers.isFraction(modifier) {

@@ -39,7 +39,7 @@ enum JSONB {
     /// Replaces a byte range with the shortest header for this size.
     static func putHeader(_ kind: Kind, size: Int, at part: Range<Int>, in output: inout SQLBytes) throws(CallFailure) {
         let (code, following) = size <= 11 ? (size, 0) : size <= 0xFF ? (12, 1) : size <= 0xFFFF ? (13, 2) : (14, 4)
-        let header = try output.replace(part, byRoomFor: 1 + following).assumingMemoryBound(to: UInt8.self)
+        let header = try output.replace(part, withSpaceFor: 1 + following).assumingMemoryBound(to: UInt8.self)
         header[0] = UInt8(code) << 4 | kind.rawValue
         for place in 0..<following { header[following - place] = UInt8(truncatingIfNeeded: size >> (8 * place)) }
     }
@@ -55,7 +55,7 @@ enum JSONB {
         return mayBeText && fault(in: bytes) != nil ? nil : bytes
     }
 
-    // MARK: Faults
+    // MARK: Errors
 
     /// The zero-based offset of the first format error; nil if there is none.
     static func fault(in bytes: UnsafeRawBufferPointer) -> Int? {

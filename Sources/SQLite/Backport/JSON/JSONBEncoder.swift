@@ -232,7 +232,7 @@ struct JSONBEncoder: ~Copyable {
         return try put(kind, start..<end, end: end)
     }
 
-    // MARK: Blanks
+    // MARK: White space
 
     private mutating func skipPlainBlanks() {
         while place < text.count, text[place] == 32 || text[place] == 10 || text[place] == 9 || text[place] == 13 { place += 1 }

@@ -41,7 +41,7 @@ enum JSONBFunctions {
         }
     }
 
-    // MARK: Between the forms
+    // MARK: Conversion
 
     /// Encodes text as JSONB. Throws if it is not valid JSON5.
     private static func encoded(_ text: UnsafeRawBufferPointer, _ call: OpaquePointer?) throws(CallFailure) -> JSONBEncoder {
@@ -97,7 +97,7 @@ enum JSONBFunctions {
         output.give(to: call, asText: true)
     }
 
-    // MARK: Whether it is JSON
+    // MARK: Validation
 
     /// `json_valid` with flags: 1 is JSON, 2 is JSON5, 4 is superficially valid JSONB, 8 is strictly valid JSONB.
     static func validate(_ call: OpaquePointer?, _ arguments: SQLArguments) throws(CallFailure) {
@@ -121,7 +121,7 @@ enum JSONBFunctions {
         sqlite3_result_int64(call, Int64(1 + text.prefix(encoder.faultPlace).count { $0 & 0xC0 != 0x80 }))
     }
 
-    // MARK: By way of SQLite's own
+    // MARK: Calling the built-in functions
 
     /// Whether a text is the result of a JSON function. A parameter loses that mark, so the side connection has to parse the text again.
     private static func isMarkedAsJSON(_ value: OpaquePointer?) throws(CallFailure) -> Bool {
@@ -134,10 +134,10 @@ enum JSONBFunctions {
     static func passOn(_ call: OpaquePointer?, _ arguments: SQLArguments, to function: String) throws(CallFailure) {
         var terms: [String] = []
         for argument in arguments { terms.append(try isMarkedAsJSON(argument) ? "json(?)" : "?") }
-        try SideConnection.ask("\(quoted(function))(\(terms.joined(separator: ", ")))", for: call) {
-            (question) throws(CallFailure) in
-            for (place, argument) in arguments.enumerated() { try question.bind(place + 1, .value(argument)) }
-            let value = try question.answer()
+        try SideConnection.evaluate("\(quoted(function))(\(terms.joined(separator: ", ")))", for: call) {
+            (evaluation) throws(CallFailure) in
+            for (place, argument) in arguments.enumerated() { try evaluation.bind(place + 1, .value(argument)) }
+            let value = try evaluation.answer()
             sqlite3_result_value(call, value)
             if sqlite3_value_subtype(value) == subtype { sqlite3_result_subtype(call, subtype) }
         }
@@ -176,8 +176,8 @@ enum JSONBFunctions {
         for (place, argument) in arguments.enumerated() where function.isValue(place) {
             terms[place] = try isMarkedAsJSON(argument) || JSONB.bytes(of: argument) != nil ? "json(?)" : "json_quote(?)"
         }
-        return try SideConnection.ask("\(quoted(function.rawValue))(\(terms.joined(separator: ", ")))", for: call) {
-            (question) throws(CallFailure) in
+        return try SideConnection.evaluate("\(quoted(function.rawValue))(\(terms.joined(separator: ", ")))", for: call) {
+            (evaluation) throws(CallFailure) in
             var text = SQLBytes(for: call)
             var firstBytes = 0
             for (place, argument) in arguments.enumerated() {
@@ -188,12 +188,12 @@ enum JSONBFunctions {
                 {
                     // A negative index counts from the end since SQLite 3.47.
                     for byte in "$[#\(max(index, -Int64(Int32.max)))]".utf8 { try text.append(byte: byte) }
-                    try question.bind(place + 1, .text(text.bytes))
+                    try evaluation.bind(place + 1, .text(text.bytes))
                     continue
                 }
                 let hasPaths = function.isDocument(place) && arguments.count > 1
                 guard isWritten, try write(argument, hasPlainLabels: hasPaths, to: &text, call) else {
-                    try question.bind(place + 1, .value(argument))
+                    try evaluation.bind(place + 1, .value(argument))
                     continue
                 }
                 if ContainerLabels.occur(in: text.bytes) { throw .malformedJSON }
@@ -205,10 +205,10 @@ enum JSONBFunctions {
                         throw .message(refusal)
                     }
                 }
-                try question.bind(place + 1, .text(text.bytes))
+                try evaluation.bind(place + 1, .text(text.bytes))
             }
             _ = consume text
-            return try body(try question.answer())
+            return try body(try evaluation.answer())
         }
     }
 
@@ -217,14 +217,14 @@ enum JSONBFunctions {
         var row = SQLBytes(for: call)
         if arguments.count == 2 {
             // A row without a label is left out.
-            guard let label = try UnsafeRawBufferPointer.text(of: arguments[0]) else { return try JoinedRows.add(row.bytes, to: call) }
-            try SideConnection.ask("json_quote(?1)", for: call) { (question) throws(CallFailure) in
-                try question.bind(1, .text(label))
-                try append(try question.answer(), to: &row, call)
+            guard let label = try UnsafeRawBufferPointer.text(of: arguments[0]) else { return try AggregateBuffer.add(row.bytes, to: call) }
+            try SideConnection.evaluate("json_quote(?1)", for: call) { (evaluation) throws(CallFailure) in
+                try evaluation.bind(1, .text(label))
+                try append(try evaluation.answer(), to: &row, call)
             }
         }
         try evaluate(.quote, [arguments[arguments.count - 1]], call) { (value) throws(CallFailure) in try append(value, to: &row, call) }
-        try JoinedRows.add(row.bytes, to: call)
+        try AggregateBuffer.add(row.bytes, to: call)
         _ = consume row
     }
 

@@ -10,7 +10,7 @@ enum JSONBReaders {
     static let areNeeded = sqlite3_libversion_number() < 3_045_000
 
     private typealias Function = JSONBFunctions.Function
-    private typealias Body = NewerFunctions.Body
+    private typealias Body = BackportedFunctions.Body
 
     /// `BoundedFunction` handles `json_patch`. SQLite's implementations need the user data pointer, so each wrapper is a separate closure
     /// that carries its index in this list.
@@ -35,7 +35,7 @@ enum JSONBReaders {
         let found = UnsafeMutablePointer<patina_sqlite3_function>.allocate(capacity: wanted.count)
         found.initialize(repeating: patina_sqlite3_function(), count: wanted.count)
         // This runs once per process, so it is not charged to the current statement.
-        QueryMemory.forPages {
+        QueryMemory.uncharged {
             guard let scratch = try? Connection.unguarded() else { return }
             defer { scratch.close() }
             for (place, (name, count)) in wanted.enumerated() { found[place] = patina_sqlite3_own_function(scratch.handle, name, count) }
@@ -49,7 +49,7 @@ enum JSONBReaders {
     /// False when there is no memory, or a statement is running.
     static func install(on database: OpaquePointer) -> Bool {
         guard areNeeded else { return true }
-        let (own, flags) = (own, NewerFunctions.jsonFlags)
+        let (own, flags) = (own, BackportedFunctions.jsonFlags)
         for (place, (function, count, body)) in scalars.enumerated() {
             let name = own[place].name
             let code =

@@ -56,7 +56,7 @@ struct JSONBText {
             }
         }
         try plain.append(text[place...])
-        _ = try output.replace(start..<output.count, byRoomFor: 0)
+        _ = try output.replace(start..<output.count, withSpaceFor: 0)
         try output.append(plain.bytes)
         _ = consume plain
     }

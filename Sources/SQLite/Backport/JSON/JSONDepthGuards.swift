@@ -18,7 +18,7 @@ enum JSONDepthGuards {
     private static let skipped: Set<String> = ["json_valid", "json_error_position", "json_patch", "jsonb_patch"]
 
     /// Read from the library so that no function is missed. Empty if that failed.
-    nonisolated(unsafe) private static let functions: [Function] = QueryMemory.forPages { (try? list()) ?? [] }
+    nonisolated(unsafe) private static let functions: [Function] = QueryMemory.uncharged { (try? list()) ?? [] }
 
     private static func list() throws(StoreError) -> [Function] {
         let plain = try Connection.unguarded()
@@ -46,12 +46,12 @@ enum JSONDepthGuards {
 
     private static func define(_ place: Int, on database: OpaquePointer) -> Int32 {
         let (function, own) = (functions[place], functions[place].own)
-        if function.isAggregate, own.call == nil { return NewerFunctions.installGathering(function.name, on: database) }
+        if function.isAggregate, own.call == nil { return BackportedFunctions.installGathering(function.name, on: database) }
         // SQLite reads its options from the lower half of the user data, so the upper half can hold the index into the list.
         let data = UnsafeMutableRawPointer(bitPattern: place << 32 | Int(bitPattern: own.user_data))
         // The flags decide whether the planner may take a result from an index.
-        let flags = NewerFunctions.jsonFlags & (own.call == nil ? ~0 : Int32(bitPattern: own.flags) | SQLITE_INNOCUOUS)
-        let body: NewerFunctions.Body = { JSONDepthGuards.answer($0, $1, $2) }
+        let flags = BackportedFunctions.jsonFlags & (own.call == nil ? ~0 : Int32(bitPattern: own.flags) | SQLITE_INNOCUOUS)
+        let body: BackportedFunctions.Body = { JSONDepthGuards.answer($0, $1, $2) }
         guard function.isAggregate else {
             return sqlite3_create_function_v2(database, function.name, function.count, flags, data, body, nil, nil, nil)
         }

@@ -10,7 +10,7 @@ enum JSONTables {
     }
 
     /// The modules do not depend on a connection, and all share one `xFilter`.
-    nonisolated(unsafe) private static let found: (tables: [Table], own: sqlite3_module) = QueryMemory.forPages {
+    nonisolated(unsafe) private static let found: (tables: [Table], own: sqlite3_module) = QueryMemory.uncharged {
         guard let scratch = try? Connection.unguarded() else { return ([], sqlite3_module()) }
         defer { scratch.close() }
         var result = (tables: [Table](), own: sqlite3_module())

@@ -26,7 +26,7 @@ enum UnsafeJSON {
         while place < elements.upperBound {
             guard let element = JSONB.element(bytes, at: place, end: elements.upperBound) else { return .malformedJSON }
             if element.kind == .array || element.kind == .object {
-                guard depth <= JSONB.depthLimit else { return .message("JSON nested too deep: it may have \(JSONB.depthLimit) levels") }
+                guard depth <= JSONB.depthLimit else { return .message("JSON nested too deep: the limit is \(JSONB.depthLimit) levels") }
                 if let found = fault(in: bytes, elements: element.payload, depth: depth + 1) { return found }
             }
             place = element.payload.upperBound
@@ -52,7 +52,7 @@ enum UnsafeJSON {
             else { continue }
             let path = UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(arguments[place])))
             guard path.count(where: { $0.equals(".") || $0.equals("[") }) > JSONB.depthLimit else { continue }
-            sqlite3_result_error(call, "JSON path too deep: it may have \(JSONB.depthLimit) steps", -1)
+            sqlite3_result_error(call, "JSON path too deep: the limit is \(JSONB.depthLimit) steps", -1)
             return true
         }
         return false

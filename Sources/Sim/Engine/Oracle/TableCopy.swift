@@ -19,7 +19,7 @@ final class TableCopy {
         while let row = try cursor.next() { if case .text(let text)? = row.first { definition = String(decoding: text, as: UTF8.self) } }
         guard let definition else { return nil }
         connection = try Connection.scratch()
-        connection.addNewerFunctions()
+        connection.addBackportedFunctions()
         // What is merged is not held against CHECK.
         try connection.execute("PRAGMA ignore_check_constraints = ON")
         try connection.execute(definition)

@@ -8,8 +8,8 @@ final class OwnSQLState {
     var rules: RuleBoard
     var tally: OwnTally
     /// By workload, and by rule.
-    let workloadBounds: [StepBound]
-    let ruleBounds: [StepBound]
+    let workloadBounds: [InstructionLimit]
+    let ruleBounds: [InstructionLimit]
 
     init(scenario: Scenario, faults: FaultPlan) {
         rules = RuleBoard(scenario: scenario, faults: faults)
@@ -59,7 +59,7 @@ extension Simulation {
     private func moment(at host: Host) -> OwnTransaction.Moment { OwnTransaction.Moment(wall: host.wall.nanoseconds, now: clock.now) }
 
     /// Reads as a client does: what is committed, on a connection beside the writer.
-    private func ask(_ query: Statement, at host: Host, within bound: StepBound, isFirstEnough: Bool = false) -> RuleBoard.Reply {
+    private func ask(_ query: Statement, at host: Host, within bound: InstructionLimit, isFirstEnough: Bool = false) -> RuleBoard.Reply {
         guard let process = host.process, let store = process.store else { return .silence }
         do throws(StoreError) {
             let reader = if let open = process.reader { open } else { try store.makeReader() }

@@ -78,7 +78,7 @@ package struct StepLimit: Hashable, Sendable {
 
     let steps: Int
 
-    package func makeBound() -> StepBound { StepBound(maximum: steps) }
+    package func makeBound() -> InstructionLimit { InstructionLimit(maximum: steps) }
 
     /// What an error of a bounded statement says to its author.
     package func reason(_ error: StoreError) -> String {

@@ -25,7 +25,7 @@ package struct SchemaProbe: Sendable {
     private static func examine(_ schema: [SchemaFile], _ tables: [String]) throws(StoreError) -> [WorkloadTable] {
         let connection = try Connection.scratch()
         defer { connection.close() }
-        connection.addNewerFunctions()
+        connection.addBackportedFunctions()
         let database = connection.handle
         for file in schema where sqlite3_exec(database, file.text, nil, nil, nil) != SQLITE_OK {
             throw .schema(file: file.path, line: 1, message: String(cString: sqlite3_errmsg(database)))

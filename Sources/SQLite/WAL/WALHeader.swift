@@ -3,7 +3,7 @@ import CSQLite
 /// Reads and verifies the header and frames of a WAL file ("The WAL File Format" in https://www.sqlite.org/fileformat2.html).
 ///
 /// The store uses this to detect a WAL that was damaged or replaced, which SQLite would silently treat as shorter.
-package enum LogHeader {
+package enum WALHeader {
     private static let headerBytes = 32
     private static let frameHeaderBytes: Int64 = 24
     /// The lowest bit gives the byte order of the checksums.
@@ -22,13 +22,13 @@ package enum LogHeader {
     }
 
     /// Each checksum continues from the previous one.
-    private static func checksum(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool, after former: (UInt32, UInt32)) -> (UInt32, UInt32) {
+    private static func checksum(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool, after previous: (UInt32, UInt32)) -> (UInt32, UInt32) {
         bytes.withUnsafeBytes { buffer in
             func word(_ offset: Int) -> UInt32 {
                 let value = buffer.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
                 return isBigEndian ? UInt32(bigEndian: value) : UInt32(littleEndian: value)
             }
-            var sum = former
+            var sum = previous
             for offset in stride(from: 0, to: buffer.count - 7, by: 8) {
                 sum.0 &+= word(offset) &+ sum.1
                 sum.1 &+= word(offset + 4) &+ sum.0
@@ -40,14 +40,14 @@ package enum LogHeader {
     /// False if the WAL file was truncated or overwritten where SQLite still needs it. Checks the header, the first and last frames that
     /// are not checkpointed, and one more frame.
     package static func holds(_ connection: Connection, frame known: UInt32? = nil) -> Bool {
-        guard let index = LogIndex(connection), let log = connection.logFile else { return true }
+        guard let index = WALIndex(connection), let log = connection.logFile else { return true }
         let (salts, frames) = index.position
-        let moved = index.moved
-        guard frames > moved else { return true }
+        let backfilled = index.backfilled
+        guard frames > backfilled else { return true }
         let pageBytes = index.pageBytes
         let isSound =
             readSalts(log) == salts
-            && [moved, frames - 1, known ?? moved].allSatisfy { isWhole(log, frame: Int64($0), of: salts, pageBytes: pageBytes) }
+            && [backfilled, frames - 1, known ?? backfilled].allSatisfy { isWhole(log, frame: Int64($0), of: salts, pageBytes: pageBytes) }
         // Another process may have reset the WAL in the meantime.
         return isSound || index.position.salts != salts
     }
@@ -57,12 +57,12 @@ package enum LogHeader {
         guard hasFrame(log, of: salts, in: frame..<frame + 1, pageBytes: pageBytes) else { return false }
         let place = Int64(headerBytes) + frame * (frameHeaderBytes + pageBytes)
         // The WAL header and a frame header both end with their checksum.
-        let former = frame == 0 ? read(log, 8, at: Int64(headerBytes) - 8) : read(log, 8, at: place - pageBytes - 8)
-        guard let former, let start = read(log, 4, at: 0), let bytes = read(log, Int(frameHeaderBytes + pageBytes), at: place) else {
+        let previous = frame == 0 ? read(log, 8, at: Int64(headerBytes) - 8) : read(log, 8, at: place - pageBytes - 8)
+        guard let previous, let start = read(log, 4, at: 0), let bytes = read(log, Int(frameHeaderBytes + pageBytes), at: place) else {
             return false
         }
         let isBigEndian = word(start, 0) & 1 == 1
-        let ofHeader = checksum(bytes[..<8], isBigEndian: isBigEndian, after: (word(former, 0), word(former, 1)))
+        let ofHeader = checksum(bytes[..<8], isBigEndian: isBigEndian, after: (word(previous, 0), word(previous, 1)))
         return checksum(bytes[Int(frameHeaderBytes)...], isBigEndian: isBigEndian, after: ofHeader) == (word(bytes, 4), word(bytes, 5))
     }
 

@@ -4,7 +4,7 @@ import Synchronization
 /// The in-memory membership details that `__corro_members` shows in addition to the stored rows of `__patina_members`.
 ///
 /// The running node updates them, and reader connections read them.
-package final class MemberNotes: Sendable {
+package final class MemberDetails: Sendable {
     package struct Note: Hashable, Sendable {
         /// Identifies the member's current generation. A later generation has a greater timestamp.
         package var identity: HybridTimestamp

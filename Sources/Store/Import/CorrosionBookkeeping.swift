@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Corrosion's bookkeeping as read from its database: the versions that it has of each actor, its members and its cluster ID.
-struct CorrosionBooks {
+struct CorrosionBookkeeping {
     /// The highest plausible version. A higher one would leave its actor too few version numbers.
     static let lastVersion = Bookkeeping.lastVersion / 4
 
@@ -66,7 +66,7 @@ struct CorrosionBooks {
         var ranges: [(Int, ClosedRange<UInt64>)] = []
         while try rows.step() {
             guard let writer = ActorID(bytes: rows.bytes(0)), rows.unsigned(2) <= Self.lastVersion else {
-                throw layout.damage("\(table) has a site that does not have 16 bytes, or the version \(rows.integer(2))")
+                throw layout.damage("\(table) has a site ID that is not 16 bytes long, or the invalid version \(rows.integer(2))")
             }
             let (site, first) = (site(of: writer), max(1, rows.integer(1)))
             heads[site] = max(heads[site], rows.unsigned(2))

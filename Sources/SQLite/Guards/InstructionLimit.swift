@@ -4,7 +4,7 @@ import PatinaCore
 /// Aborts statements that exceed a number of VDBE instructions, with `StoreError.interrupted`.
 ///
 /// It reads no clock, so a simulation aborts the same statement in every run. Use it on the thread of an open connection.
-package final class StepBound {
+package final class InstructionLimit {
     /// The instructions between two checks, which is the precision of the limit.
     private static let period = 1_000
 
@@ -22,13 +22,13 @@ package final class StepBound {
             interrupter.handle, Int32(Self.period),
             { context in
                 guard let context else { return 0 }
-                return Unmanaged<StepBound>.fromOpaque(context).takeUnretainedValue().look() ? 1 : 0
+                return Unmanaged<InstructionLimit>.fromOpaque(context).takeUnretainedValue().check() ? 1 : 0
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
     package func end(on interrupter: Interrupter) { sqlite3_progress_handler(interrupter.handle, 0, nil, nil) }
 
-    private func look() -> Bool {
+    private func check() -> Bool {
         left -= Self.period
         if left < 0 { wasReached = true }
         return left < 0

@@ -7,7 +7,7 @@ import CSQLite
 ///
 /// This backport is frozen: add nothing to it. Each function can go at the version in its `since`; the last ones are `unistr` (3.50) and
 /// the fix for `concat_ws` (3.50.2). The `patina_…` helpers have to stay as long as stored schemas may call them.
-package enum NewerFunctions {
+package enum BackportedFunctions {
     typealias Body = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
 
     /// The name of two-argument `json_valid` in schemas. An older SQLite reports a malformed database if a built-in function has the wrong
@@ -97,7 +97,7 @@ package enum NewerFunctions {
         var codes: [Int32] = []
         for (place, scalar) in scalars.enumerated() where version < scalar.since {
             let body: Body = { call, count, arguments in
-                let scalar = NewerFunctions.scalars[Int(bitPattern: sqlite3_user_data(call))]
+                let scalar = BackportedFunctions.scalars[Int(bitPattern: sqlite3_user_data(call))]
                 CallFailure.reporting(to: call) { () throws(CallFailure) in
                     if Interrupter.endsStatementOfThread { throw .code(SQLITE_INTERRUPT) }
                     try scalar.body(call, SQLArguments(start: arguments, count: Int(count)))
@@ -120,12 +120,12 @@ package enum NewerFunctions {
             { call, _, arguments in
                 CallFailure.reporting(to: call) { () throws(CallFailure) in
                     guard let row = try UnsafeRawBufferPointer.text(of: arguments?[0]) else { return }
-                    try JoinedRows.add(row, separator: try UnsafeRawBufferPointer.text(of: arguments?[1]), to: call)
+                    try AggregateBuffer.add(row, separator: try UnsafeRawBufferPointer.text(of: arguments?[1]), to: call)
                 }
-            }, { JoinedRows.give(to: $0, in: nil, isLast: true) }, { JoinedRows.give(to: $0, in: nil, isLast: false) },
+            }, { AggregateBuffer.give(to: $0, in: nil, isLast: true) }, { AggregateBuffer.give(to: $0, in: nil, isLast: false) },
             { call, _, arguments in
                 if sqlite3_value_type(arguments?[0]) == SQLITE_NULL { return }
-                CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
+                CallFailure.reporting(to: call) { () throws(CallFailure) in try AggregateBuffer.removeFirst(of: call) }
             }, nil)
     }
 
@@ -137,41 +137,38 @@ package enum NewerFunctions {
             }
         }
         let remove: Body = { call, _, _ in
-            CallFailure.reporting(to: call) { () throws(CallFailure) in try JoinedRows.removeFirst(of: call) }
+            CallFailure.reporting(to: call) { () throws(CallFailure) in try AggregateBuffer.removeFirst(of: call) }
         }
         // `AggregateBuffer` returns JSON text for a function that has user data.
         let asText = UnsafeMutableRawPointer(bitPattern: name.hasPrefix("jsonb") ? 0 : 1)
         if name.hasSuffix("array") {
             return sqlite3_create_window_function(
-                database, name, 1, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .array, isLast: true) },
-                { JoinedRows.give(to: $0, in: .array, isLast: false) }, remove, nil)
+                database, name, 1, jsonFlags, asText, add, { AggregateBuffer.give(to: $0, in: .array, isLast: true) },
+                { AggregateBuffer.give(to: $0, in: .array, isLast: false) }, remove, nil)
         }
         return sqlite3_create_window_function(
-            database, name, 2, jsonFlags, asText, add, { JoinedRows.give(to: $0, in: .object, isLast: true) },
-            { JoinedRows.give(to: $0, in: .object, isLast: false) }, remove, nil)
+            database, name, 2, jsonFlags, asText, add, { AggregateBuffer.give(to: $0, in: .object, isLast: true) },
+            { AggregateBuffer.give(to: $0, in: .object, isLast: false) }, remove, nil)
     }
 }
 
 extension Connection {
-    /// What a statement is told during which SQLite compiled something, and missed a function that is there now.
-    static let lateFunctions = "the schema changed while the statement began: ask again"
-
     /// Registers `BackportedFunctions` and `DateFunctions`. Returns false if they were registered already, or on failure.
     @discardableResult
-    package func addNewerFunctions() -> Bool {
-        if hasNewerFunctions { return false }
+    package func addBackportedFunctions() -> Bool {
+        if hasBackportedFunctions { return false }
         // They belong to the connection, so they are not charged to the current statement.
-        hasNewerFunctions = QueryMemory.forPages {
+        hasBackportedFunctions = QueryMemory.uncharged {
             guard (try? DateFunctions.install(on: self)) != nil else { return false }
-            return NewerFunctions.install(on: handle) && NextVersionFunctions.install(on: self)
+            return BackportedFunctions.install(on: handle) && NextVersionFunctions.install(on: self)
         }
-        return hasNewerFunctions
+        return hasBackportedFunctions
     }
 
     /// The error of a failed compilation; nil if a missing function has just been registered and the caller should retry.
     func compileError(_ code: Int32, text: @autoclosure () -> [UInt8], sql: String?) -> StoreError? {
-        let (said, error) = (errorMessage, self.error(code, sql: sql))
-        return NewerFunctions.isMissing(said) && addNewerFunctions() ? nil : NewerSyntax.explained(error, in: text())
+        let (reported, error) = (errorMessage, self.error(code, sql: sql))
+        return BackportedFunctions.isMissing(reported) && addBackportedFunctions() ? nil : UnsupportedSyntax.explained(error, in: text())
     }
 }
 
@@ -179,15 +176,18 @@ extension PreparedStatement {
     /// The error of a failed step. Call this before resetting the statement.
     package func runError(_ code: Int32) -> StoreError {
         let (message, error) = (connection.errorMessage, connection.error(code, sql: sql))
-        if NewerFunctions.isMissing(message), connection.addNewerFunctions() {
-            return .sqlite(code: SQLITE_SCHEMA, message: Connection.lateFunctions, sql: sql)
+        if BackportedFunctions.isMissing(message), connection.addBackportedFunctions() {
+            return .sqlite(code: StoreError.lateFunctionsCode, message: "the schema changed as the statement started: try again", sql: sql)
         }
-        guard message == "malformed JSON", let reason = NewerSyntax.refusalOfJSON5(in: self) else { return error }
+        guard message == "malformed JSON", let reason = UnsupportedSyntax.refusalOfJSON5(in: self) else { return error }
         return .sqlite(code: code, message: "\(message): \(reason)", sql: sql)
     }
 }
 
 extension StoreError {
-    /// `Connection.lateFunctions`
-    package var isOfLateFunctions: Bool { if case .sqlite(SQLITE_SCHEMA, Connection.lateFunctions, _) = self { true } else { false } }
+    /// An extended code of SQLITE_SCHEMA, for which SQLite defines none.
+    fileprivate static let lateFunctionsCode = SQLITE_SCHEMA | 1 << 8
+
+    /// SQLite recompiled a running statement and missed a backported function. The function is registered now, so a retry will work.
+    package var needsRetryWithBackports: Bool { if case .sqlite(Self.lateFunctionsCode, _, _) = self { true } else { false } }
 }

@@ -7,7 +7,7 @@ import CSQLite
 /// format, and non-literal arguments are wrapped in functions that validate them.
 ///
 /// The translation can go once SQLite 3.46 is the minimum. The error for an unknown modifier applies to every version.
-package struct DateCalls {
+package struct DateRewriter {
     /// Validates a modifier and returns it. An unsupported `subsec` becomes a no-op; with a second argument it is also reported to
     /// `resultFunction`.
     static let modifierFunction = "patina_date_modifier"
@@ -205,7 +205,8 @@ package struct DateCalls {
         guard written.contains("%s") else { return }
         guard written == "%s" else {
             throw refuse(
-                "strftime() with %s beside other formats has no 'subsec' in SQLite \(modifiers.versionText): use a column of its own"
+                "SQLite \(modifiers.versionText) does not support 'subsec' in a strftime() format that combines %s with other "
+                    + "text: select %s as a separate column"
             )
         }
         replace(call.name, by: "printf('%.3f', (julianday")
@@ -298,10 +299,10 @@ struct DateModifiers {
     func unknown(_ modifier: String) -> String {
         let shown = modifier.utf8.count > 60 ? modifier.prefix(50) + "…" : modifier[...]
         if folded(modifier) == "floor" || CalendarShift(modifier)?.rest.isEmpty == false {
-            return "SQLite \(versionText) does not know the date modifier '\(shown)' as a value: write it into the statement, in quotes"
+            return "SQLite \(versionText) does not support the date modifier '\(shown)' as a value: write it as a string literal"
         }
-        return "SQLite \(versionText) does not know the date modifier '\(shown)': "
-            + "there are '+1 day', 'start of month', 'weekday 0', 'unixepoch', 'subsec' and others"
+        return "SQLite \(versionText) does not support the date modifier '\(shown)': valid modifiers include '+1 day', 'start of "
+            + "month', 'weekday 0', 'unixepoch' and 'subsec'"
     }
 
     /// Whether this SQLite version accepts the modifier.

@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaSQLite
 
 /// Collects the violations found in schema files, and the replacement for each refused statement.
-struct SchemaFaults {
+struct SchemaDiagnostics {
     /// A statement of a file.
     struct Place: Hashable, Comparable {
         var source: Int
@@ -30,21 +30,21 @@ struct SchemaFaults {
     func line(of place: Place, offset: Int = 0) -> Int { sources[place.source].line(at: statement(place).range.lowerBound + offset) }
 
     /// Runs a statement. False when SQLite refuses it, which is then a violation.
-    mutating func run(_ text: [UInt8], at place: Place, table: String?, _ bench: TableBench) throws(StoreError) -> Bool {
+    mutating func run(_ text: [UInt8], at place: Place, table: String?, _ scratch: ScratchSchema) throws(StoreError) -> Bool {
         do throws(StoreError) {
             // The file's own text: after an ALTER TABLE, `text` is the rewritten one.
             if let reason = HelperFunctions.refusal(of: self.text(place)) { throw .statementRefused(message: reason, sql: "") }
-            try bench.run(text)
+            try scratch.run(text)
             return true
         } catch {
             if error.isFatal { throw error }
-            let offset = bench.connection.errorOffset.map { min($0, statement(place).range.count) } ?? 0
+            let offset = scratch.connection.errorOffset.map { min($0, statement(place).range.count) } ?? 0
             refuse(place, offset: offset, table: table, error.description)
             return false
         }
     }
 
-    // MARK: Faults
+    // MARK: Errors
 
     mutating func refuse(_ place: Place, offset: Int = 0, table: String? = nil, _ message: String) {
         refuse(source: place.source, line: line(of: place, offset: offset), table: table, message)
@@ -81,7 +81,7 @@ struct SchemaFaults {
         return SchemaRefusal(violations: order.map { violations[$0] }, rewrites: rewrites.sorted { $0.place < $1.place }.map(\.rewrite))
     }
 
-    var mendedFiles: [SchemaFile] {
+    var repairedFiles: [SchemaFile] {
         sources.enumerated().map { number, source in
             SchemaFile(path: source.path, text: source.replacing { replacements[Place(source: number, statement: $0)] })
         }

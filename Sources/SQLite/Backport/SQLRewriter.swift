@@ -7,7 +7,7 @@ import CSQLite
 ///   Needed before 3.43.
 /// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become equivalents. Needed before 3.46.
 /// - `json_each` and `json_tree` receive JSONB as text. Needed before 3.45.
-package struct NewerCalls {
+package struct SQLRewriter {
     /// The text to compile.
     package private(set) var text: [UInt8] = []
     package private(set) var changes: [RewrittenCall] = []
@@ -31,8 +31,8 @@ package struct NewerCalls {
     ///
     /// - Parameter isSchema: true for CREATE TABLE and CREATE INDEX. Other programs read these, so they are changed as little as possible.
     package static func fit(_ sql: [UInt8], isSchema: Bool = false) throws(StoreError) -> (text: [UInt8], changes: [RewrittenCall])? {
-        let newer = try NewerCalls(sql, isSchema: isSchema)
-        guard let dates = try DateCalls(newer?.text ?? sql, isSchema: isSchema) else { return newer.map { ($0.text, $0.changes) } }
+        let newer = try SQLRewriter(sql, isSchema: isSchema)
+        guard let dates = try DateRewriter(newer?.text ?? sql, isSchema: isSchema) else { return newer.map { ($0.text, $0.changes) } }
         return (dates.text, dates.changes + (newer?.changes ?? []))
     }
 
@@ -40,7 +40,7 @@ package struct NewerCalls {
     ///
     /// - Parameter version: SQLite's version number.
     package init?(_ sql: [UInt8], isSchema: Bool = false, version: Int32 = sqlite3_libversion_number()) throws(StoreError) {
-        guard version < 3_049_000, sql.withUnsafeBytes({ DateCalls.mayCall($0) }) else { return nil }
+        guard version < 3_049_000, sql.withUnsafeBytes({ DateRewriter.mayCall($0) }) else { return nil }
         (source, self.isSchema, self.version) = (sql, isSchema, version)
         guard try change(), !changes.isEmpty else { return nil }
     }
@@ -73,7 +73,7 @@ package struct NewerCalls {
                 copy(upTo: token.range.upperBound, &copied)
                 calls -= 1
                 let ends = call.arguments.dropFirst() + [text.count]
-                if !DateCalls.isList(behind: scanner), let new = try rewritten(call, zip(call.arguments, ends).map { text[$0..<$1 - 1] }) {
+                if !DateRewriter.isList(behind: scanner), let new = try rewritten(call, zip(call.arguments, ends).map { text[$0..<$1 - 1] }) {
                     text.replaceSubrange(call.start..., with: new)
                     isChanged = true
                 }
@@ -91,14 +91,14 @@ package struct NewerCalls {
         copied = end
     }
 
-    private static let functions = DateCalls.functions.union(["if", "iif", "timediff", "json_each", "json_tree", "json_valid"])
+    private static let functions = DateRewriter.functions.union(["if", "iif", "timediff", "json_each", "json_tree", "json_valid"])
 
     private func function(named name: SQLScanner.Token, behind before: SQLScanner.Token?, _ scanner: SQLScanner) -> String? {
         guard name.kind == .word || name.kind == .quotedName, case let function = folded(scanner.name(of: name)),
             Self.functions.contains(function)
         else { return nil }
         guard let word = before.map({ scanner.text(of: $0) }) else { return function }
-        return DateCalls.namesTable(word, isSchema: isSchema) && !(word == "." && function.hasPrefix("json_")) ? nil : function
+        return DateRewriter.namesTable(word, isSchema: isSchema) && !(word == "." && function.hasPrefix("json_")) ? nil : function
     }
 
     /// Records an outermost call that was rewritten.
@@ -133,10 +133,10 @@ package struct NewerCalls {
             arguments = arguments.map { "julianday(\($0))" }
         case "json_valid":
             guard version < 3_045_000, isSchema, arguments.count == 2 else { return nil }
-            function = NewerFunctions.validFunction
+            function = BackportedFunctions.validFunction
         case "json_each", "json_tree":
             guard version < 3_045_000, Self.literal(arguments[0]) == nil else { return nil }
-            arguments[0] = "\(NewerFunctions.textFunction)(\(arguments[0]))"
+            arguments[0] = "\(BackportedFunctions.textFunction)(\(arguments[0]))"
         default:
             let format = function == "strftime" ? 1 : 0
             guard version < 3_046_000, arguments.count > format + 1, let fitted = try fit(time: Array(arguments[format...])) else {
@@ -174,7 +174,7 @@ package struct NewerCalls {
                 if place == 0 {
                     result = try floored(result, months: 0, &floors)
                 } else if modifiers[place - 1].map(CalendarShift.settlesDay) != true {
-                    throw refuse("the date modifier 'floor' behind this one")
+                    throw refuse("the date modifier 'floor' after this modifier")
                 }
             } else if modifier == "ceiling" {
                 // `ceiling` is SQLite's default behaviour.
@@ -201,10 +201,10 @@ package struct NewerCalls {
         guard version < 3_043_000, let name = scanner.next(), folded(scanner.name(of: name)) == "timediff",
             scanner.next()?.kind == .symbol(UInt8(ascii: "("))
         else { return nil }
-        guard argument.utf8.count <= Self.longestDifference else { throw refuse("so long a call of timediff() as a date modifier") }
+        guard argument.utf8.count <= Self.longestDifference else { throw refuse("such a long timediff() call as a date modifier") }
         while let token = scanner.next() {
             guard token.kind == .parameter, token.range.count == 1 else { continue }
-            throw refuse("timediff() of a parameter without a number as a date modifier", advice: "number the parameters, ?1 and ?2")
+            throw refuse("timediff() of an unnumbered parameter as a date modifier", advice: "number the parameters, ?1 and ?2")
         }
         return (0..<3).map { "\(CalendarFunctions.partFunction)(\(argument), \($0))" }
     }
@@ -218,9 +218,9 @@ package struct NewerCalls {
         return ["\(CalendarFunctions.floorFunction)(\(time), \(months))", "'+0 days'"] + (showsFractions ? ["'subsec'"] : [])
     }
 
-    private func refuse(_ what: String, advice: String = "write the modifiers out, as in date(day, '+1 month', 'floor')") -> StoreError {
+    private func refuse(_ what: String, advice: String = "use literal modifiers, as in date(day, '+1 month', 'floor')") -> StoreError {
         .statementRefused(
-            message: "SQLite \(DateModifiers(version: version).versionText) does not know \(what): \(advice)",
+            message: "SQLite \(DateModifiers(version: version).versionText) does not support \(what): \(advice)",
             sql: String(decoding: source, as: UTF8.self))
     }
 }

@@ -1,7 +1,29 @@
 import PatinaCore
 import PatinaSQLite
 
-extension TableBench {
+/// An empty database for validating one table at a time, so that the cost per table does not grow with the size of the schema.
+struct ScratchSchema {
+    let connection: Connection
+
+    init() throws(StoreError) {
+        connection = try Connection.scratch()
+        // As merging does.
+        try connection.execute("PRAGMA ignore_check_constraints = ON")
+    }
+
+    func run(_ text: [UInt8]) throws(StoreError) {
+        let text = try SQLRewriter.fit(text, isSchema: true)?.text ?? text
+        if let reason = AllowedSQL.refusal(ofSchema: text) { throw .statementRefused(message: reason, sql: "") }
+        try connection.prepareNext(text, from: 0).statement?.run()
+    }
+
+    /// Drops the table if it exists.
+    func clear(_ table: String) throws(StoreError) { try connection.execute("DROP TABLE IF EXISTS \(quoted(table))") }
+
+    func close() { connection.close() }
+}
+
+extension ScratchSchema {
     /// Recreates an index without repeated columns, which do not affect its order. With such an index, SQLite (3.40.1 and others) finds no
     /// row for `(a, b) IN (SELECT …)`.
     /// - Parameter index: an index that was just created in this database.

@@ -2,15 +2,15 @@ import CSQLite
 import PatinaCore
 
 /// The `sqlite3_module` that bridges SQLite's C callbacks to any `VirtualTable`.
-enum ComputedTableModule {
+enum VirtualTableModule {
     /// Registers the table with a connection, which retains it until it closes or the name is reused.
-    static func add(_ table: any ComputedTable, to connection: OpaquePointer) throws(StoreError) {
+    static func add(_ table: any VirtualTable, to connection: OpaquePointer) throws(StoreError) {
         let context = Unmanaged.passRetained(TableBox(table)).toOpaque()
         // SQLite releases the context even if registration fails.
         let code = sqlite3_create_module_v2(connection, table.name, module, context) { context in
             if let context { Unmanaged<TableBox>.fromOpaque(context).release() }
         }
-        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "the table \(table.name) cannot be shown", sql: nil) }
+        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "the virtual table \(table.name) cannot be registered", sql: nil) }
     }
 
     /// Unregisters a table. No statement may be using it.
@@ -18,27 +18,27 @@ enum ComputedTableModule {
         sqlite3_create_module_v2(connection, name, nil, nil, nil)
     }
 
-    // MARK: What C holds
+    // MARK: Objects that SQLite retains
 
     private final class TableBox {
-        let table: any ComputedTable
+        let table: any VirtualTable
 
-        init(_ table: any ComputedTable) { self.table = table }
+        init(_ table: any VirtualTable) { self.table = table }
     }
 
     private final class RowsBox {
-        private let rows: any ComputedRows
+        private let rows: any VirtualTableCursor
         private(set) var row: [Value]?
         private(set) var number: Int64 = 0
         /// For the values of the search terms.
         private var memory = QueryMemory.Lease()
 
-        init(_ rows: any ComputedRows) { self.rows = rows }
+        init(_ rows: any VirtualTableCursor) { self.rows = rows }
 
         func search(_ plan: UnsafePointer<CChar>?, _ values: SQLArguments) throws(StoreError) {
             number = 0
             memory = QueryMemory.Lease()
-            let terms = try ComputedTableModule.terms(plan, values, &memory)
+            let terms = try VirtualTableModule.terms(plan, values, &memory)
             try rows.search(terms)
             try advance()
         }
@@ -51,7 +51,7 @@ enum ComputedTableModule {
 
     private typealias Cursor = UnsafeMutablePointer<sqlite3_vtab_cursor>
 
-    private static func table(_ table: UnsafeMutablePointer<sqlite3_vtab>?) -> any ComputedTable {
+    private static func table(_ table: UnsafeMutablePointer<sqlite3_vtab>?) -> any VirtualTable {
         guard let table, let context = UnsafeMutableRawPointer(table).assumingMemoryBound(to: patina_computed_table.self).pointee.table
         else { preconditionFailure("SQLite calls with a table that it has connected") }
         return Unmanaged<TableBox>.fromOpaque(context).takeUnretainedValue().table

@@ -1,8 +1,8 @@
 import Glibc
 
 extension Connection {
-    /// The size of the page cache and sort buffer during `withBoundedMemory`.
-    private static let littleCacheKiB: Int64 = 32 << 10
+    /// The size of the page cache and sort buffer during `sparingMemory`.
+    private static let smallCacheKiB: Int64 = 32 << 10
 
     /// Runs work that may write or sort a whole table, in memory that does not grow with the table: changed pages spill to the WAL, and
     /// sorts to temporary files. If those files are unavailable or run out of space, the sorts are retried in memory.
@@ -19,7 +19,7 @@ extension Connection {
             }
             try execute("PRAGMA temp_store = \(storage)")
             // Positive numbers count pages.
-            if !(-Self.littleCacheKiB...0).contains(cache) { try execute("PRAGMA cache_size = -\(Self.littleCacheKiB)") }
+            if !(-Self.smallCacheKiB...0).contains(cache) { try execute("PRAGMA cache_size = -\(Self.smallCacheKiB)") }
             return try body()
         }
         if orFails { return try run("FILE") }

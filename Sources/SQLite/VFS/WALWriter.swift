@@ -8,7 +8,7 @@ import CSQLite
 ///
 /// Pages that spill from the cache before the commit are written immediately, because the file is not notified of a rollback and another
 /// process may write at that offset next.
-final class LogWriter {
+final class WALWriter {
     /// The file of the VFS below.
     let file: UnsafeMutablePointer<sqlite3_file>
     private let buffer: UnsafeMutablePointer<UInt8>
@@ -26,13 +26,13 @@ final class LogWriter {
     /// The commit frame's checksum, which covers all frames up to it.
     private var commitChecksum: UInt64 = 0
     /// The WAL header was written, which means that the WAL was reset.
-    var hasBegun = false
+    var wasReset = false
     /// The offset of the last read. SQLite reads a frame before it rewrites the frame's header.
     var lastRead: Int64 = -1
     /// The file was damaged externally. All further reads fail.
     var isLost = false
     /// During a checkpoint: the end of the WAL before it was synced.
-    var durable: (index: LogIndex, end: (salts: UInt64, frames: UInt32))?
+    var durable: (index: WALIndex, end: (salts: UInt64, frames: UInt32))?
 
     /// The buffer size. SQLite's Unix VFS accepts writes of less than 128 KiB.
     private static let bufferBytes = 124 << 10
@@ -56,8 +56,8 @@ final class LogWriter {
     }
 
     /// The writer behind an open WAL file; nil when another VFS opened the file.
-    static func behind(_ file: UnsafeMutablePointer<sqlite3_file>) -> LogWriter? {
-        file.pointee.pMethods == logMethods ? writer(file) : nil
+    static func behind(_ file: UnsafeMutablePointer<sqlite3_file>) -> WALWriter? {
+        file.pointee.pMethods == walMethods ? writer(file) : nil
     }
 
     var methods: sqlite3_io_methods { file.pointee.pMethods.pointee }
@@ -69,7 +69,7 @@ final class LogWriter {
         }
         if offset == 0, size == Self.headerBytes {
             pageBytes = Self.pageBytes(ofHeader: bytes)
-            hasBegun = true
+            wasReset = true
         }
         let isFrameHeader = size == Self.frameHeaderBytes && isFrameStart(offset)
         // A frame header is buffered until its page arrives. No page follows a rewritten header, which SQLite writes at the end of a
@@ -86,7 +86,7 @@ final class LogWriter {
         }
         let isEnd = isAlone || !isFrameHeader && (isLastFrame || !isCommitting)
         if size > Self.bufferBytes || isEnd && count == 0 {
-            return handDown(bytes, size, at: offset)
+            return writeThrough(bytes, size, at: offset)
         }
         if count == 0 { start = offset }
         UnsafeMutableRawPointer(buffer + count).copyMemory(from: bytes, byteCount: size)
@@ -119,11 +119,11 @@ final class LogWriter {
         guard count > 0 else { return SQLITE_OK }
         let size = count
         count = 0
-        return handDown(buffer, size, at: start)
+        return writeThrough(buffer, size, at: start)
     }
 
     @inline(__always)
-    private func handDown(_ bytes: UnsafeRawPointer, _ size: Int, at offset: Int64) -> Int32 {
+    private func writeThrough(_ bytes: UnsafeRawPointer, _ size: Int, at offset: Int64) -> Int32 {
         let code = methods.xWrite(file, bytes, Int32(size), offset)
         if code != SQLITE_OK, let commitFrame, offset < commitFrame + frameBytes { self.commitFrame = nil }
         return code
@@ -156,13 +156,13 @@ final class LogWriter {
 /// The VFS shim of the writing connection. It opens WAL files through a `WALWriter` and delegates everything else.
 ///
 /// It is registered while it is alive, and has to outlive every connection that uses it.
-final class LogWriterVFS: @unchecked Sendable {
+final class WALWriterVFS: @unchecked Sendable {
     let name: String
     private let vfs: UnsafeMutablePointer<patina_vfs_front>
     private let characters: UnsafeMutablePointer<CChar>
 
     /// The shim over `TemporaryFilesVFS`; nil if SQLite has no default VFS, which SQLite then reports itself.
-    static let standard = LogWriterVFS(below: TemporaryFilesVFS.standard?.name)
+    static let standard = WALWriterVFS(below: TemporaryFilesVFS.standard?.name)
 
     /// - Parameter below: the name of a VFS; nil for the default one.
     init?(below: String?) {
@@ -179,7 +179,7 @@ final class LogWriterVFS: @unchecked Sendable {
         vfs.pointee.base.szOsFile = max(found.pointee.szOsFile, Int32(MemoryLayout<patina_vfs_file>.size))
         vfs.pointee.base.xOpen = openFile
         let code = sqlite3_vfs_register(base, 0)
-        precondition(code == SQLITE_OK, "a VFS can be registered")
+        precondition(code == SQLITE_OK, "registering a VFS must succeed")
     }
 
     deinit {
@@ -192,9 +192,9 @@ final class LogWriterVFS: @unchecked Sendable {
 }
 
 /// Made once, because SQLite keeps a pointer to it.
-nonisolated(unsafe) private let logMethods: UnsafePointer<sqlite3_io_methods> = {
+nonisolated(unsafe) private let walMethods: UnsafePointer<sqlite3_io_methods> = {
     let methods = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
-    methods.initialize(to: makeLogMethods())
+    methods.initialize(to: makeWALMethods())
     return UnsafePointer(methods)
 }()
 
@@ -206,7 +206,7 @@ private let openFile:
             let below = UnsafeMutableRawPointer(vfs).assumingMemoryBound(to: patina_vfs_front.self).pointee.below
         else { return SQLITE_CANTOPEN }
         guard flags & SQLITE_OPEN_WAL != 0 else { return below.pointee.xOpen(below, name, file, flags, outFlags) }
-        let writer = LogWriter(fileBytes: Int(below.pointee.szOsFile))
+        let writer = WALWriter(fileBytes: Int(below.pointee.szOsFile))
         file.pointee.pMethods = nil
         let code = below.pointee.xOpen(below, name, writer.file, flags, outFlags)
         guard code == SQLITE_OK else {
@@ -214,13 +214,13 @@ private let openFile:
             return code
         }
         file.withMemoryRebound(to: patina_vfs_file.self, capacity: 1) { $0.pointee.handle = Unmanaged.passRetained(writer).toOpaque() }
-        file.pointee.pMethods = logMethods
+        file.pointee.pMethods = walMethods
         return SQLITE_OK
     }
 
-private func writer(_ file: UnsafeMutablePointer<sqlite3_file>?) -> LogWriter { uncountedWriter(file).takeUnretainedValue() }
+private func writer(_ file: UnsafeMutablePointer<sqlite3_file>?) -> WALWriter { uncountedWriter(file).takeUnretainedValue() }
 
-private func uncountedWriter(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unmanaged<LogWriter> {
+private func uncountedWriter(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unmanaged<WALWriter> {
     let data = file?.withMemoryRebound(to: patina_vfs_file.self, capacity: 1) { $0.pointee.handle }
     guard let data else { preconditionFailure("an open log has its writer") }
     return .fromOpaque(data)
@@ -228,14 +228,14 @@ private func uncountedWriter(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unm
 
 /// Flushes the buffer and then calls `body` with the underlying file.
 private func flushed(
-    _ file: UnsafeMutablePointer<sqlite3_file>?, _ body: (LogWriter, UnsafeMutablePointer<sqlite3_file>) -> Int32
+    _ file: UnsafeMutablePointer<sqlite3_file>?, _ body: (WALWriter, UnsafeMutablePointer<sqlite3_file>) -> Int32
 ) -> Int32 {
     let writer = writer(file)
     let code = writer.flush()
     return code == SQLITE_OK ? body(writer, writer.file) : code
 }
 
-private func makeLogMethods() -> sqlite3_io_methods {
+private func makeWALMethods() -> sqlite3_io_methods {
     var methods = sqlite3_io_methods()
     // A WAL file needs neither memory mapping nor shared memory.
     methods.iVersion = 1

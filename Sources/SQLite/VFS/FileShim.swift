@@ -1,7 +1,7 @@
 import CSQLite
 
 /// Overrides some I/O methods of an open SQLite file and attaches state to it. The file object and its other methods are unchanged.
-@usableFromInline package struct FileFront<State> {
+@usableFromInline package struct FileShim<State> {
     /// The replacement method table, followed by a `Rest`.
     @usableFromInline let memory: UnsafeMutableRawPointer
 
@@ -37,7 +37,7 @@ import CSQLite
 
     /// The shim that is installed on the file.
     @inlinable package init(of file: UnsafeMutablePointer<sqlite3_file>?) {
-        guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite names a file that is open") }
+        guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite must pass an open file") }
         memory = UnsafeMutableRawPointer(mutating: methods)
     }
 
@@ -49,9 +49,9 @@ import CSQLite
     }
 
     package static func close(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Int32 {
-        let front = FileFront(of: file)
-        let below = front.below
-        front.remove(from: file)
+        let shim = FileShim(of: file)
+        let below = shim.below
+        shim.remove(from: file)
         return below.pointee.xClose(file)
     }
 }

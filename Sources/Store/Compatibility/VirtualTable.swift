@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// A read-only SQLite virtual table that is implemented in Swift. Its rows are computed when a statement reads them.
-protocol ComputedTable: AnyObject {
+protocol VirtualTable: AnyObject {
     /// The name of the table in SQL.
     var name: String { get }
     /// The columns, as in CREATE TABLE. Those that are HIDDEN are the parameters of a table-valued function, in this order.
@@ -9,9 +9,10 @@ protocol ComputedTable: AnyObject {
     /// The columns that can narrow a search. SQLite checks the conditions again itself.
     var searchable: [SearchableColumn] { get }
 
-    func makeRows() -> any ComputedRows
+    func makeRows() -> any VirtualTableCursor
 }
 
+/// A column of a virtual table whose conditions can narrow a scan.
 struct SearchableColumn {
     /// The number of columns that a query plan can encode.
     static let limit = 64
@@ -36,7 +37,7 @@ struct SearchTerm {
 }
 
 /// A cursor over a `VirtualTable`. The connection sees one snapshot while it is open.
-protocol ComputedRows: AnyObject {
+protocol VirtualTableCursor: AnyObject {
     /// Starts a scan, or restarts it with other conditions.
     func search(_ terms: [SearchTerm]) throws(StoreError)
 

@@ -1,7 +1,7 @@
 import Glibc
 
 /// Finds other processes that have a database open, by the shared lock that SQLite holds on an open WAL-mode database.
-enum OtherUsers {
+enum OtherProcesses {
     /// The ID of one such process; 0 if it is in another PID namespace.
     static func first(of descriptor: CInt) -> pid_t? {
         // SHARED_FIRST and SHARED_SIZE of SQLite's file format.

@@ -3,7 +3,7 @@ import CSQLite
 /// The state of `string_agg` and the JSONB aggregates: the concatenated rows of a group or window frame.
 ///
 /// Needed before SQLite 3.45, and until 3.53.4 where the library hides its JSON aggregates.
-final class JoinedRows {
+final class AggregateBuffer {
     private var content: SQLBytes
     /// Two 32-bit lengths for each row: its separator and its content.
     private var lengths = SQLBytes(limit: Int(Int32.max))
@@ -12,14 +12,14 @@ final class JoinedRows {
 
     private init(_ call: OpaquePointer?) { content = SQLBytes(for: call) }
 
-    private typealias Slot = UnsafeMutablePointer<Unmanaged<JoinedRows>?>
+    private typealias Slot = UnsafeMutablePointer<Unmanaged<AggregateBuffer>?>
 
     private static func slot(_ call: OpaquePointer?, makes: Bool) -> Slot? {
         sqlite3_aggregate_context(call, makes ? Int32(MemoryLayout<Slot.Pointee>.size) : 0)?.assumingMemoryBound(to: Slot.Pointee.self)
     }
 
     /// Nil before the first row.
-    private static func of(_ call: OpaquePointer?) -> JoinedRows? { slot(call, makes: false)?.pointee?.takeUnretainedValue() }
+    private static func of(_ call: OpaquePointer?) -> AggregateBuffer? { slot(call, makes: false)?.pointee?.takeUnretainedValue() }
 
     private var rows: Int { lengths.count / 8 - firstRow }
 
@@ -28,13 +28,13 @@ final class JoinedRows {
     /// Appends a row, preceded by the separator unless it is the first.
     static func add(_ row: UnsafeRawBufferPointer, separator: UnsafeRawBufferPointer? = nil, to call: OpaquePointer?) throws(CallFailure) {
         guard let slot = slot(call, makes: true) else { throw .code(SQLITE_NOMEM) }
-        let joined = slot.pointee?.takeUnretainedValue() ?? JoinedRows(call)
+        let joined = slot.pointee?.takeUnretainedValue() ?? AggregateBuffer(call)
         if slot.pointee == nil { slot.pointee = Unmanaged.passRetained(joined) }
         let between = joined.rows > 0 ? separator : nil
         if let between { try joined.content.append(between) }
         try joined.content.append(row)
         let end = joined.lengths.count
-        try joined.lengths.replace(end..<end, byRoomFor: 8)
+        try joined.lengths.replace(end..<end, withSpaceFor: 8)
             .storeBytes(of: (UInt32(between?.count ?? 0), UInt32(row.count)), as: (UInt32, UInt32).self)
     }
 
@@ -44,11 +44,11 @@ final class JoinedRows {
         joined.firstByte += joined.length(2 * joined.firstRow + 1) + (joined.rows > 1 ? joined.length(2 * joined.firstRow + 2) : 0)
         joined.firstRow += 1
         if 2 * joined.firstByte > joined.content.count {
-            _ = try joined.content.replace(0..<joined.firstByte, byRoomFor: 0)
+            _ = try joined.content.replace(0..<joined.firstByte, withSpaceFor: 0)
             joined.firstByte = 0
         }
         if joined.firstRow > joined.rows {
-            _ = try joined.lengths.replace(0..<8 * joined.firstRow, byRoomFor: 0)
+            _ = try joined.lengths.replace(0..<8 * joined.firstRow, withSpaceFor: 0)
             joined.firstRow = 0
         }
     }

@@ -1,47 +1,47 @@
 /// The options of a Corrosion import, and the callback for its progress messages.
-package final class TakeOverSettings: Sendable {
+package final class ImportSettings: Sendable {
     /// The schema that will be applied afterwards. A database that it does not fit is not imported.
     let schema: [SchemaFile]
     let allowsDestruction: Bool
     /// Receives messages for the operator: first the plan, then progress every few seconds.
-    let tell: @Sendable (String) -> Void
+    let log: @Sendable (String) -> Void
 
-    package init(schema: [SchemaFile] = [], allowsDestruction: Bool = false, tell: @escaping @Sendable (String) -> Void = { _ in }) {
-        (self.schema, self.allowsDestruction, self.tell) = (schema, allowsDestruction, tell)
+    package init(schema: [SchemaFile] = [], allowsDestruction: Bool = false, log: @escaping @Sendable (String) -> Void = { _ in }) {
+        (self.schema, self.allowsDestruction, self.log) = (schema, allowsDestruction, log)
     }
 }
 
 /// Reports the progress of an import at most every five seconds, so that a short import reports none.
-final class TakeOverPace {
+final class ImportProgress {
     private static let pauseNanoseconds: Int64 = 5_000_000_000
     /// The rows between two readings of the clock.
     private static let stride = 4_096
 
-    private let tell: (String) -> Void
+    private let log: (String) -> Void
     private let wallClock: () -> Int64
     private var last: Int64
     private var work = ""
     private var rows = 0
 
-    init(_ tell: @escaping (String) -> Void, wallClock: @escaping () -> Int64 = systemWallClock) {
-        (self.tell, self.wallClock, last) = (tell, wallClock, wallClock())
+    init(_ log: @escaping (String) -> Void, wallClock: @escaping () -> Int64 = systemWallClock) {
+        (self.log, self.wallClock, last) = (log, wallClock, wallClock())
     }
 
     func begin(_ work: String) {
         (self.work, rows) = (work, 0)
-        say(work)
+        report(work)
     }
 
     /// One more row is done.
     func advance() {
         rows += 1
-        if rows % Self.stride == 0 { say("\(work): \(rows) done") }
+        if rows % Self.stride == 0 { report("\(work): \(rows) done") }
     }
 
-    func say(_ sentence: @autoclosure () -> String) {
+    func report(_ sentence: @autoclosure () -> String) {
         let now = wallClock()
         guard abs(now - last) >= Self.pauseNanoseconds else { return }
         last = now
-        tell(sentence())
+        log(sentence())
     }
 }

@@ -3,7 +3,7 @@ import PatinaSQLite
 /// A CREATE TABLE in a normal form, for comparing definitions.
 ///
 /// It ignores white space, comments, quoting, case, the order of clauses, and whether a constraint is written on a column or on the table.
-package struct TableMeaning {
+package struct NormalizedTable {
     package struct Column {
         /// The declared type, as words.
         package var type: [String] = []
@@ -43,24 +43,24 @@ package struct TableMeaning {
 
     private mutating func read(_ clause: TableSyntax.Clause, _ text: [UInt8], _ column: String?, _ result: inout Column) {
         // Only the name of a CHECK constraint matters, because it appears in errors.
-        let said = words(Array(text[(clause.kind == .check ? clause.range : clause.keyword).lowerBound..<clause.range.upperBound]))
+        let tokens = words(Array(text[(clause.kind == .check ? clause.range : clause.keyword).lowerBound..<clause.range.upperBound]))
         switch clause.kind {
-        case .collation: result.collation = said.last ?? "binary"
-        case .notNull: result.notNullConflict = Array(said.dropFirst(2))
+        case .collation: result.collation = tokens.last ?? "binary"
+        case .notNull: result.notNullConflict = Array(tokens.dropFirst(2))
         case .generated:
             // The shape records whether the column is stored.
-            result.generated = Array(said.drop { $0 != "(" }.dropLast(said.last == ")" ? 0 : 1))
+            result.generated = Array(tokens.drop { $0 != "(" }.dropLast(tokens.last == ")" ? 0 : 1))
         case .null, .defaultValue: break
         case .primaryKey, .unique:
             let keywords = clause.kind == .primaryKey ? 2 : 1
-            let rest = said.dropFirst(keywords)
+            let rest = tokens.dropFirst(keywords)
             // Normalizes a column constraint to the equivalent table constraint.
             let isOfColumn = column != nil && rest.first != "("
-            keys.append(Array(said.prefix(keywords)) + (isOfColumn ? ["(", column ?? ""] + order(rest) : Array(rest)))
-        case .references: constraints.append(["foreign", "key", "(", column ?? "", ")"] + reference(said))
-        case .foreignKey: constraints.append(reference(said))
-        case .check: constraints.append(said)
-        case .other: keys.append(said)
+            keys.append(Array(tokens.prefix(keywords)) + (isOfColumn ? ["(", column ?? ""] + order(rest) : Array(rest)))
+        case .references: constraints.append(["foreign", "key", "(", column ?? "", ")"] + reference(tokens))
+        case .foreignKey: constraints.append(reference(tokens))
+        case .check: constraints.append(tokens)
+        case .other: keys.append(tokens)
         }
     }
 
@@ -107,6 +107,6 @@ extension IndexShape {
     /// A normal form for comparing indexes. It depends on the table, because a double-quoted word is a string unless it names a column.
     package func meaning(in table: TableShape) -> [String] {
         let names = Set(table.columns.map { folded($0.name) } + [folded(name), folded(table.name)])
-        return TableMeaning.words(of: Array((sql ?? "").utf8), names: names)
+        return NormalizedTable.words(of: Array((sql ?? "").utf8), names: names)
     }
 }

@@ -3,9 +3,9 @@ import CSQLite
 /// Explains errors caused by newer SQL syntax that cannot be emulated, and suggests what to write instead.
 ///
 /// The last of these features, `jsonb_each`, arrives in SQLite 3.51.
-enum NewerSyntax {
+enum UnsupportedSyntax {
     private static func lacks(_ what: String, since: String, _ advice: String) -> String {
-        "SQLite \(DateModifiers().versionText) has no \(what), which came with \(since): \(advice)"
+        "SQLite \(DateModifiers().versionText) has no \(what), added in \(since): \(advice)"
     }
 
     /// Adds the explanation to a compilation error. Other errors are returned unchanged.
@@ -15,22 +15,22 @@ enum NewerSyntax {
     }
 
     private static func reason(_ message: String, _ text: () -> [UInt8]) -> String? {
-        let (version, said) = (sqlite3_libversion_number(), folded(message))
-        if version < 3_044_000, said == "near \"order\": syntax error", let function = orderedAggregate(text()) {
+        let (version, reported) = (sqlite3_libversion_number(), folded(message))
+        if version < 3_044_000, reported == "near \"order\": syntax error", let function = orderedAggregate(text()) {
             return lacks(
                 "ORDER BY inside an aggregate, as in \(function)(… ORDER BY …)", since: "3.44",
                 "order the rows in a sub-query, SELECT \(function)(…) FROM (SELECT … ORDER BY …)")
         }
-        if version < 3_046_000, said.hasPrefix("unrecognized token: \""), case let token = said.utf8.dropFirst(21).dropLast(),
+        if version < 3_046_000, reported.hasPrefix("unrecognized token: \""), case let token = reported.utf8.dropFirst(21).dropLast(),
             token.first.map({ $0.isDecimalDigit || $0.equals(".") }) == true, token.contains(UInt8(ascii: "_"))
         {
             return lacks("digit separators", since: "3.46", "write the number without underscores")
         }
-        for name in ["each", "tree"] where said == "no such table: jsonb_\(name)" {
+        for name in ["each", "tree"] where reported == "no such table: jsonb_\(name)" {
             return lacks("jsonb_\(name)()", since: "3.51", "json_\(name)() reads JSONB too, and jsonb(value) encodes an array or object")
         }
-        if NextVersionFunctions.names.contains(where: { said == "no such function: \($0)" }) {
-            return "only a transaction knows which version it becomes; crsql_db_version() is the last one"
+        if NextVersionFunctions.names.contains(where: { reported == "no such function: \($0)" }) {
+            return "the next version is known only inside a transaction; crsql_db_version() returns the latest one"
         }
         return nil
     }
@@ -41,7 +41,7 @@ enum NewerSyntax {
         // Nil for a parenthesis that is not a call.
         var open: [String?] = []
         var last: SQLScanner.Token?
-        while let token = scanner.next(), open.count <= NewerCalls.depthLimit {
+        while let token = scanner.next(), open.count <= SQLRewriter.depthLimit {
             if token.kind == .symbol(UInt8(ascii: "(")) {
                 open.append(last.map { folded(scanner.name(of: $0)) }.flatMap { AllowedSQL.functions.contains($0) ? $0 : nil })
             } else if token.kind == .symbol(UInt8(ascii: ")")) {

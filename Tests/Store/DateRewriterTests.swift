@@ -10,7 +10,7 @@ struct DateCallsTests {
     private static let time = "'2024-02-29 03:04:05.678'"
 
     private func rewritten(_ sql: String, version: Int32 = 3_040_001) throws -> String? {
-        try DateCalls(Array(sql.utf8), version: version).map { String(decoding: $0.text, as: UTF8.self) }
+        try DateRewriter(Array(sql.utf8), version: version).map { String(decoding: $0.text, as: UTF8.self) }
     }
 
     private func message(_ body: () throws -> Void) -> String {

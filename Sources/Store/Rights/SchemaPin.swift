@@ -3,7 +3,7 @@ import PatinaCore
 
 /// Keeps a reader connection in one snapshot, so that a statement runs with the schema for which it was authorized. After a schema change
 /// SQLite would silently recompile it.
-final class SchemaHold {
+final class SchemaPin {
     let version: Int64
     private let statement: PreparedStatement
     private static let text = "PRAGMA schema_version"

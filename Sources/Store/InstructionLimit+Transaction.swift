@@ -1,6 +1,6 @@
 import PatinaCore
 
-extension StepBound {
+extension InstructionLimit {
     /// A transaction for this store, each statement of which is bounded.
     package func transaction(_ statements: [Statement], in store: Store) -> SharedTransaction {
         let interrupter = store.interrupter

@@ -2,7 +2,7 @@ import CSQLite
 
 /// A view of the WAL index, the shared memory of a database's connections ("The WAL-Index File Format" in
 /// https://www.sqlite.org/walformat.html). It is valid while its connection is open.
-package struct LogIndex {
+package struct WALIndex {
     private let file: UnsafeMutablePointer<sqlite3_file>
     /// The first region.
     private let memory: UnsafeMutableRawPointer
@@ -18,7 +18,7 @@ package struct LogIndex {
     /// The checksum covers the bytes before it. A second copy of the whole header follows.
     private static let checksumOffset = 40
     private static let headerBytes = 48
-    private static let movedOffset = 96
+    private static let backfilledOffset = 96
     private static let attemptedOffset = 128
 
     /// Nil when the file has no shared memory mapped.
@@ -77,7 +77,7 @@ package struct LogIndex {
     package var pages: UInt32 { memory.load(fromByteOffset: Self.pagesOffset, as: UInt32.self) }
     package var salts: UInt64 { memory.loadUnaligned(fromByteOffset: Self.saltsOffset, as: UInt64.self) }
     /// The number of frames that have been checkpointed (`nBackfill`).
-    package var moved: UInt32 { memory.load(fromByteOffset: Self.movedOffset, as: UInt32.self) }
+    package var backfilled: UInt32 { memory.load(fromByteOffset: Self.backfilledOffset, as: UInt32.self) }
     /// The frames that the last checkpoint attempted. Greater than `backfilled` while it runs, or if it failed.
     package var attempted: UInt32 { memory.load(fromByteOffset: Self.attemptedOffset, as: UInt32.self) }
     /// Bytes of the committed frames, with their headers.
@@ -105,21 +105,21 @@ package struct LogIndex {
     }
 
     /// True if the WAL with these salts directly follows the other one.
-    package static func isNext(_ salts: UInt64, to former: UInt64) -> Bool {
+    package static func isNext(_ salts: UInt64, to previous: UInt64) -> Bool {
         // A reset increments the first salt, which is stored big-endian.
         func number(_ salts: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: salts).byteSwapped }
-        return number(salts) == number(former) &+ 1
+        return number(salts) == number(previous) &+ 1
     }
 
     /// Marks the whole WAL as checkpointed, so that no connection reads from it and the next commit resets it.
     ///
     /// - Parameter pages: the size of the database, if it differs from what the WAL records.
-    package func setMoved(pages: UInt32? = nil) {
+    package func markBackfilled(pages: UInt32? = nil) {
         // With an empty WAL, SQLite uses the size of the file.
         if let pages, frames > 0 { setPages(pages) }
         let frames = frames
         memory.storeBytes(of: frames, toByteOffset: Self.attemptedOffset, as: UInt32.self)
-        memory.storeBytes(of: frames, toByteOffset: Self.movedOffset, as: UInt32.self)
+        memory.storeBytes(of: frames, toByteOffset: Self.backfilledOffset, as: UInt32.self)
     }
 
     private func setPages(_ pages: UInt32) {

@@ -1,30 +1,8 @@
 import PatinaCore
 import PatinaSQLite
 
-/// An empty database for validating one table at a time, so that the cost per table does not grow with the size of the schema.
-struct TableBench {
-    let connection: Connection
-
-    init() throws(StoreError) {
-        connection = try Connection.scratch()
-        // As merging does.
-        try connection.execute("PRAGMA ignore_check_constraints = ON")
-    }
-
-    func run(_ text: [UInt8]) throws(StoreError) {
-        let text = try NewerCalls.fit(text, isSchema: true)?.text ?? text
-        if let reason = AllowedSQL.refusal(ofSchema: text) { throw .statementRefused(message: reason, sql: "") }
-        try connection.prepareNext(text, from: 0).statement?.run()
-    }
-
-    /// Drops the table if it exists.
-    func clear(_ table: String) throws(StoreError) { try connection.execute("DROP TABLE IF EXISTS \(quoted(table))") }
-
-    func close() { connection.close() }
-}
-
 /// All violations of a declared table, and corrected statements for it. The rules are applied repeatedly until the text passes.
-struct TableMending {
+struct TableRepair {
     struct Index {
         var name: String
         var text: [UInt8]
@@ -43,22 +21,22 @@ struct TableMending {
     /// - Parameters:
     ///   - text: a CREATE TABLE that SQLite accepts.
     ///   - isTaken: whether a table or index with that name exists.
-    init(_ text: [UInt8], name: String, indexes: [Index], _ bench: TableBench, isTaken: (String) -> Bool) throws(StoreError) {
+    init(_ text: [UInt8], name: String, indexes: [Index], _ scratch: ScratchSchema, isTaken: (String) -> Bool) throws(StoreError) {
         self.indexes = indexes
         let first = TableSyntax(text)
         var text = text
         for round in 0..<Self.rounds {
             do throws(StoreError) {
-                try bench.run(text)
-                for index in self.indexes { try bench.run(index.text) }
+                try scratch.run(text)
+                for index in self.indexes { try scratch.run(index.text) }
             } catch {
                 if error.isFatal { throw error }
-                try bench.clear(name)
+                try scratch.clear(name)
                 return
             }
-            guard let shape = try bench.connection.shape(of: name) else { return }
-            let rules = try SchemaRules(shape, text: text, bench.connection)
-            try bench.clear(name)
+            guard let shape = try scratch.connection.shape(of: name) else { return }
+            let rules = try SchemaRules(shape, text: text, scratch.connection)
+            try scratch.clear(name)
             if rules.findings.isEmpty {
                 self.text = text
                 return

@@ -75,11 +75,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ("SELECT id, random() FROM t", "another value each time"), ("SELECT id FROM t WHERE v < datetime('now')", "the time"),
+        ("SELECT id, random() FROM t", "not deterministic"), ("SELECT id FROM t WHERE v < datetime('now')", "the time"),
         ("SELECT id, CURRENT_TIMESTAMP FROM t", "the time"), ("SELECT rowid FROM k", "is not its key"),
-        ("SELECT 1", "at least 1 table"), ("SELECT name FROM sqlite_schema", "cannot be followed"),
-        ("SELECT * FROM __patina_meta", "cannot be followed"), ("DELETE FROM t", "only a SELECT"), ("SELECT * FROM nope", "no such table"),
-        ("SELECT id FROM t; SELECT id FROM t", "more than one"), ("PRAGMA table_info(t)", "cannot be followed"),
+        ("SELECT 1", "at least 1 table"), ("SELECT name FROM sqlite_schema", "replicated tables"),
+        ("SELECT * FROM __patina_meta", "replicated tables"), ("DELETE FROM t", "only a SELECT"), ("SELECT * FROM nope", "no such table"),
+        ("SELECT id FROM t; SELECT id FROM t", "more than one"), ("PRAGMA table_info(t)", "only a SELECT"),
     ])
     func refusalsSayWhy(query: String, reason: String) throws {
         let node = try Node("refusal-\(query.utf8.reduce(0) { $0 &* 31 &+ Int($1) })")

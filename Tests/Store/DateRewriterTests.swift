@@ -71,9 +71,9 @@ struct DateCallsTests {
             message { _ = try reader.prepare(Statement("SELECT datetime('now', \(modifier))")).next() },
             message { _ = try store.transact([Statement("INSERT INTO t (v) VALUES (date('now', 'utc', \(modifier)))")]) },
         ]
-        for found in found { #expect(found.contains("does not know the date modifier '"), "\(found)") }
+        for found in found { #expect(found.contains("does not support the date modifier '"), "\(found)") }
         let parameter = Statement("SELECT time('now', ?)", .positional([.text(Array("nonsense".utf8))]))
-        #expect(message { _ = try reader.prepare(parameter).next() }.contains("does not know the date modifier 'nonsense'"))
+        #expect(message { _ = try reader.prepare(parameter).next() }.contains("does not support the date modifier 'nonsense'"))
     }
 
     @Test("dates: modifiers that are parameters")
@@ -126,7 +126,7 @@ struct DateCallsTests {
             try rewritten("SELECT strftime('%F it''s %%F %T', 'now')", version: 3_040_001)
                 == "SELECT strftime(/*0*/'%Y-%m-%d it''s %%F %H:%M:%S', 'now')")
         #expect(try rewritten("SELECT strftime('%F %e %U', 'now')", version: 3_046_001) == nil)
-        #expect(message { _ = try rewritten("SELECT strftime('%e')", version: 3_040_001) }.contains("does not know '%e'"))
+        #expect(message { _ = try rewritten("SELECT strftime('%e')", version: 3_040_001) }.contains("does not support '%e'"))
         let (store, reader) = try pair("formats", "CREATE TABLE t (id TEXT PRIMARY KEY NOT NULL, v TEXT NOT NULL DEFAULT '1970-01-01')")
         defer { store.close() }
         defer { reader.close() }
@@ -188,7 +188,7 @@ struct DateCallsTests {
         func apply(_ column: String) throws {
             _ = try store.applySchema([SchemaFile(path: "t.sql", text: "CREATE TABLE t (id INTEGER PRIMARY KEY, v, \(column))")])
         }
-        #expect(message { try apply(column) }.contains("does not know the date modifier"))
+        #expect(message { try apply(column) }.contains("does not support the date modifier"))
         try apply(column.replacing("dya", with: "day").replacing("weak", with: "month"))
     }
 
@@ -233,7 +233,7 @@ struct DateCallsTests {
         _ = try store.transact([Statement("INSERT INTO t (v) VALUES (\(call))", parameters)])
         #expect(try store.text("SELECT v FROM t") == ["2024-02-03 04:05:06"])
         let unknown = Statement("SELECT strftime(?1, 'now')", .positional([text("%Y %E")]))
-        #expect(message { _ = try reader.prepare(unknown).next() }.contains("does not know '%E'"))
+        #expect(message { _ = try reader.prepare(unknown).next() }.contains("does not support '%E'"))
         let long = Statement("SELECT strftime(replace(hex(zeroblob(1000000)), '00', '%J'), 'now')")
         #expect(message { _ = try reader.prepare(long).next() }.contains("has 2000000 bytes"))
         let absent = Statement("SELECT strftime(?1, 'now'), strftime(NULL, 'now')", .positional([.null]))

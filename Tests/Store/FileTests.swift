@@ -182,7 +182,7 @@ final class FileTests {
         let store = try makeStore()
         #expect(throws: StoreError.self) { try open() }
         do { _ = try open() } catch {
-            #expect("\(error)".hasSuffix("another agent has this database open; stop it, or give this one a database of its own"))
+            #expect("\(error)".hasSuffix("another agent has this database open; stop it, or give this agent a different database"))
         }
         store.close()
         let second = try open()

@@ -141,7 +141,7 @@ final class OverwrittenFileTests {
         try fill(store, 1...3)
         try FileManager.default.linkItem(atPath: path(), toPath: path("link"))
         let error = #expect(throws: StoreError.self) { try open("link") }
-        #expect(error?.description.contains("another agent has this database open by another name (a hard link)") == true)
+        #expect(error?.description.contains("another agent has this database open through a hard link") == true)
         try fill(store, 4...6)
         store.lookAfterFile()
         #expect(store.failure == nil)

@@ -275,7 +275,7 @@ struct QueryTablesTests {
         try withStore("reserved-\(statement)") { _, store, reader in
             #expect(
                 message { try store.run(statement) }.hasSuffix(
-                    "is not for transactions: it shows what this node knows, and queries can read it"))
+                    "is not available in transactions: read it with a query"))
             #expect(message { _ = try reader.prepare(Statement(statement)) } != "no error")
         }
     }
@@ -315,7 +315,7 @@ struct QueryTablesTests {
             #expect(try reader.text("SELECT corro_json_contains(NULL, '{}'), corro_json_contains('{}', NULL)") == ["NULL|NULL"])
             #expect(
                 message { _ = try reader.rows("SELECT corro_json_contains('{', '{}')") }.hasPrefix(
-                    "the selector of corro_json_contains(selector, object) is no JSON: "))
+                    "the selector of corro_json_contains(selector, object) is not valid JSON: "))
             #expect(
                 message { _ = try reader.rows("SELECT corro_json_contains('{}', 5)") }
                     == "the object of corro_json_contains(selector, object) has to be JSON as text")
@@ -352,7 +352,7 @@ struct QueryTablesTests {
                 #expect(try reader.rows("SELECT value0 FROM \(name)(?)", [.blob([1, 2])]) == [[.integer(1)], [.integer(2)]])
                 #expect(
                     message { _ = try reader.rows("SELECT value0 FROM \(name)('[1]', '[')") }.hasPrefix(
-                        "argument 2 of \(name)() is no JSON: "))
+                        "argument 2 of \(name)() is not valid JSON: "))
             }
             try store.run("INSERT INTO kv (id, v) VALUES (1, 'a'), (2, 'b'), (3, 'c')")
             #expect(try reader.text("SELECT v FROM kv WHERE id IN (SELECT value0 FROM unnest('[1,3]'))") == ["a", "c"])

@@ -147,7 +147,7 @@ struct SchemaRulesTests {
                 "CREATE TABLE t (id INTEGER PRIMARY KEY, v NOT NULL DEFAULT (gen_random_uuid()))", "needs a default value",
                 "CREATE TABLE t (id INTEGER PRIMARY KEY, v NOT NULL DEFAULT '')"),
             Sample(
-                "CREATE TABLE t (rowid TEXT NOT NULL PRIMARY KEY, _rowid_, oid)", "must stay free",
+                "CREATE TABLE t (rowid TEXT NOT NULL PRIMARY KEY, _rowid_, oid)", "rename one of them",
                 "CREATE TABLE t (rowid TEXT NOT NULL PRIMARY KEY, _rowid_, oid) WITHOUT ROWID"),
             Sample(
                 "CREATE TABLE t (a TEXT NOT NULL, b INT, PRIMARY KEY (lower(a), b))", "expressions prohibited in PRIMARY KEY",

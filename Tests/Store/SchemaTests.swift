@@ -66,12 +66,12 @@ struct SchemaTests {
             ),
             (
                 "CREATE TABLE t (id TEXT NOT NULL, v INTEGER NOT NULL DEFAULT 0, w, PRIMARY KEY (id, v))",
-                "won't change the primary key of table 't' from (id) to (id, v): declare a table of another name and copy the rows"
+                "won't change the primary key of table 't' from (id) to (id, v): declare a new table and copy the rows"
             ),
             (
                 "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, v INTEGER, w) WITHOUT ROWID",
                 "won't change whether table 't' is STRICT or WITHOUT ROWID, or what its primary key is made of: "
-                    + "declare a table of another name and copy the rows"
+                    + "declare a new table and copy the rows"
             ),
         ])
     func destructive(text: String, message: String) throws {

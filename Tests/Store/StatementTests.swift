@@ -46,7 +46,7 @@ struct StatementTests {
             (Statement("DELETE FROM t WHERE id = ?2 OR id = :a", .named([.init(name: ":a", value: .null)])), "parameter ?2 has no value"),
             (
                 Statement("DELETE FROM t WHERE id = :a OR id = ?", .named([.init(name: ":a", value: .null)])),
-                "the parameter ? number 2 has no value: give it a name, or all by position"
+                "the parameter ? number 2 has no value: name it, or pass all parameters by position"
             ),
         ])
     func missing(statement: Statement, expected: String) throws {

@@ -282,7 +282,7 @@ CHECKS = {
             "SELECT type, name, sql, source FROM __corro_schema WHERE tbl_name = 'rows'", '"index", "rows_node".*"table", "rows"'),
         "__corro_state": [
             sql("SELECT key, value FROM __corro_state", r'\["schema_version", 2\]'),
-            ask(TRANSACTIONS, ["SELECT * FROM __corro_state"], "not for transactions", 500),
+            ask(TRANSACTIONS, ["SELECT * FROM __corro_state"], "not available in transactions", 500),
             ask(SUBSCRIPTIONS, "SELECT * FROM __corro_state", status=400),
             *[schema(f"CREATE TABLE {name} (id INTEGER NOT NULL PRIMARY KEY);", name) for name in ("__corro_a", "crsql_a", "a__crsql_a")],
         ],
@@ -293,7 +293,7 @@ CHECKS = {
             sql("SELECT crsql_db_version() > 0", r"\[\[1\]\]"), ask(SUBSCRIPTIONS, "SELECT crsql_db_version() FROM rows", status=400)],
         **{f"crsql_{name}_db_version()": [
             ask(TRANSACTIONS, [WRITE, f"SELECT crsql_{name}_db_version()"], r'"rows":\[\[(\d+)\]\].*"version":\1\b'),
-            ask(QUERIES, f"SELECT crsql_{name}_db_version()", "only a transaction", 400)] for name in ("next", "peek_next")},
+            ask(QUERIES, f"SELECT crsql_{name}_db_version()", "only inside a transaction", 400)] for name in ("next", "peek_next")},
         "corro_json_contains(selector, object)": sql(
             """SELECT corro_json_contains('{"a":{"b":1}}', '{"a":{"b":1,"c":2}}'), corro_json_contains('{"a":1}', '{"a":1.0}')""",
             r"\[\[1, 0\]\]"),

@@ -197,7 +197,7 @@ def test_hard_link(workspace):
     second.database.hardlink_to(first.database)
     second.start(wait=False)
     check(second.process.wait(20) != 0, "two agents have one database")
-    check("open by another name (a hard link)" in second.log_text(), second.log_end())
+    check("open through a hard link" in second.log_text(), second.log_end())
     first.client().execute("INSERT INTO rows (id) VALUES (1)")
     first.terminate()
     second.start()

@@ -108,7 +108,7 @@ def test_memory(workspace: Workspace) -> None:
         for text in (answer(client, sql), client.transact([sql]).text):
             check("out of memory" in text, f"{sql}: {text[:300]}")
     text = answer(client, "SELECT date('now', hex(zeroblob(4000000)))")
-    check("may have 1000" in text, text[:300])
+    check("the limit is 1000" in text, text[:300])
     peak = agent.resident_bytes("VmHWM") // MEGABYTE
     check(peak < 250, f"{peak} MiB in memory with perf.memory_mb = 64")
     ids = json.dumps(list(range(100_000)))

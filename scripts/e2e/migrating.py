@@ -151,7 +151,7 @@ def test_second_layout(workspace: Workspace) -> None:
         to_second_layout(host.database, 3, keeps_keys=False)
         host.start()
         said = host.log_text()
-        check("layout 2" in said and said.index("hash of the key alone") < said.index("is taken over"), f"it says so first\n{said}")
+        check("layout 2" in said and said.index("only by a hash of the key") < said.index("is taken over"), f"it says so first\n{said}")
     hosts.append(Agent(workspace, "new", hosts[:1], schema=crsqlite_files.schema()).start())
     wait_for_rows(hosts, expected["rows"])
     # A row that is inserted over a hash is of a later life than the deletion, at every host.
@@ -210,8 +210,8 @@ def test_command(workspace: Workspace) -> None:
     guide = re.search(r"^patina --config /etc/patina/config.toml (.*)$", page, re.MULTILINE)
     check("imported" in host.cli(*guide[1].replace("/var/lib/corrosion/state.db", str(source)).split()).stdout, "it is imported")
     check(files_in(folder) == before, "the import leaves the original")
-    check("there is a database already" in host.cli("import", "corrosion", source, expect=1).stderr, "nothing is replaced")
-    check("of Patina already" in host.cli("import", "corrosion", host.database, expect=1).stderr, "it is not imported twice")
+    check("a database already exists" in host.cli("import", "corrosion", source, expect=1).stderr, "nothing is replaced")
+    check("already a Patina database" in host.cli("import", "corrosion", host.database, expect=1).stderr, "it is not imported twice")
     client = host.start().client()
     check_equal(client.scalar("SELECT count(*) FROM services"), 9, "rows")
     check_equal(client.scalar("SELECT value FROM __patina_meta WHERE key = 'cluster'"), 7, "the cluster id")
@@ -234,7 +234,7 @@ def test_refusals(workspace: Workspace) -> None:
         ("DROP TABLE routes__crsql_v2_tombstones", "no table routes__crsql_v2_tombstones"),
         ("UPDATE services__crsql_v2_pks SET hashed_pk = randomblob(10)", "do not match the keys"),
         ("UPDATE ports__crsql_v2_clock SET site_id = 99", "the site 99"),
-        ("INSERT INTO ports__crsql_v2_tombstones SELECT 0, 999, 0, min(number), 1000, 1 FROM ports", "its clocks call deleted"),
+        ("INSERT INTO ports__crsql_v2_tombstones SELECT 0, 999, 0, min(number), 1000, 1 FROM ports", "its clocks mark as deleted"),
         ("CREATE UNIQUE INDEX one ON ports (user) WHERE number = 0", "UNIQUE"),
         ("ALTER TABLE ports ADD COLUMN undeclared", "won't remove column"),
     ]:
@@ -331,7 +331,7 @@ def test_still_opened(workspace: Workspace) -> None:
     with editing(unpack("c", old.database)) as connection:
         connection.execute("UPDATE crsql_master SET value = 150000 WHERE key = 'crsqlite_version'")
     rows = rows_of(old)
-    check("takes the rows alone" in old.cli("import", "corrosion", old.database, "--dry-run", expect=1).stderr, "the dry run warns")
+    check("imports only the rows" in old.cli("import", "corrosion", old.database, "--dry-run", expect=1).stderr, "the dry run warns")
     check_equal(rows_of(old.start()), rows, "the rows")
     check("history cannot be kept" in old.log_text(), f"the log says what is lost\n{old.log_end()}")
     stop_and_check([host, old])

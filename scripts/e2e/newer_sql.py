@@ -169,8 +169,8 @@ REFUSED = [
     ("1_000", 46, "digit separators", "without underscores"),
     ("json_extract('{a: 1}', '$.a')", 42, "JSON5", "jsonb()"),
     ("key FROM jsonb_each('[1]')", 51, "jsonb_each()", "json_each()"),
-    ("date('2024-01-31', 'start of day', 'floor')", 46, "'floor'", "write the modifiers out"),
-    ("date('2024-01-31', '+0001-' || '02-03')", 43, "'+0001-02-03'", "into the statement"),
+    ("date('2024-01-31', 'start of day', 'floor')", 46, "'floor'", "use literal modifiers"),
+    ("date('2024-01-31', '+0001-' || '02-03')", 43, "'+0001-02-03'", "as a string literal"),
 ]
 
 

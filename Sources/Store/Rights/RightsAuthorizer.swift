@@ -60,7 +60,7 @@ final class RightsAuthorizer {
     /// The error for a kind of statement that this purpose does not allow.
     var refusalOfKind: StoreError {
         switch purpose {
-        case .query: .forbidden("the token \(rights.name) may ask SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
+        case .query: .forbidden("the token \(rights.name) may query with SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
         case .transaction:
             .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
         case .following: .statementRefused(message: "only a SELECT can be used in a subscription", sql: sql)
@@ -112,7 +112,7 @@ final class RightsAuthorizer {
         }
         if mayRead(table) { return nil }
         guard isInsert else {
-            return .forbidden("the token \(rights.name) may not read the table \(table), as UPDATE and DELETE do", sql: sql)
+            return .forbidden("the token \(rights.name) may not read the table \(table), which UPDATE and DELETE require", sql: sql)
         }
         blindInsert = blindInsert ?? table
         return nil

@@ -194,7 +194,7 @@ final class VisibleSchema {
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
         do throws(StoreError) { _ = try inspect(sql, beside: triggers) } catch {
             throw error.isPassing
-                ? error : .forbidden("the statement fires a trigger that does what the token \(rights.name) may not", sql: sql)
+                ? error : .forbidden("the statement fires a trigger that needs rights which the token \(rights.name) lacks", sql: sql)
         }
     }
 
@@ -222,7 +222,7 @@ final class VisibleSchema {
         guard try readsSchema(text, mentions: Array(folded(sql).utf8) + beside, sql) else { return nil }
         guard purpose == .query else { throw .forbidden("the token \(rights.name) can read the schema in queries only", sql: sql) }
         guard !authorizer.readsRows else {
-            throw .forbidden("the token \(rights.name) cannot read the schema and rows in one statement: ask for each in its own", sql: sql)
+            throw .forbidden("the token \(rights.name) cannot read the schema and rows in one statement: use separate queries", sql: sql)
         }
         return prepared
     }

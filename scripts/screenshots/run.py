@@ -20,9 +20,10 @@ SCHEMA = "CREATE TABLE services (host TEXT NOT NULL PRIMARY KEY, heartbeats INTE
 HEARTBEAT = "INSERT INTO services VALUES (?, 1) ON CONFLICT DO UPDATE SET heartbeats = heartbeats + 1"
 
 
-def save(page: Page, path: pathlib.Path) -> None:
-    """Saves only the first screen, which keeps the file small."""
+def save(page: Page, path: pathlib.Path, top: str = "html") -> None:
+    """Saves one screen, starting at the element `top`, which keeps the file small."""
     page.resize(WIDTH, HEIGHT)
+    page.value(f"document.querySelector({top!r}).scrollIntoView()")
     page.value("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
     path.write_bytes(base64.b64decode(page.call("Page.captureScreenshot")["data"]))
     print(f"{path}: {path.stat().st_size // 1024} KiB")
@@ -49,7 +50,7 @@ def simulation_report(workspace: Workspace, path: pathlib.Path) -> None:
     with opened(workspace, (workspace.directory / "report/report.html").as_uri()) as page:
         loaded = "location.protocol === 'file:' && document.readyState === 'complete'"
         wait_until(lambda: page.value(loaded), SECONDS, "the report is loaded")
-        save(page, path)
+        save(page, path, top="#timeline")
 
 
 def main() -> None:

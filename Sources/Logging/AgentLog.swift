@@ -2,17 +2,17 @@ import Glibc
 import PatinaIO
 import Synchronization
 
-/// Where and how an agent logs: to standard error, as text for people or as one JSON object a line, and which messages,
-/// which may change while it runs. Logging never waits for standard error (`LineWriter`).
+/// The log of an agent: creates its loggers, holds a filter that can change at run time, and formats records as text or JSON lines. Logging
+/// never blocks on the output (`LineWriter`).
 public final class AgentLog: Sendable {
-    /// How lines look.
+    /// The line format.
     public enum Format: String, Hashable, Sendable, CaseIterable { case plaintext, json }
 
     private struct State {
         var filter: LogFilter
-        /// What `reset` goes back to.
+        /// The filter that `resetFilter` restores.
         let initial: LogFilter
-        /// By label. Labels are constants of the code, so there are few.
+        /// By label. Labels are constants in the code, so there are few.
         var thresholds: [String: Threshold] = [:]
 
         mutating func apply(_ filter: LogFilter) {
@@ -31,8 +31,8 @@ public final class AgentLog: Sendable {
     }
 
     /// - Parameters:
-    ///   - colors: used only when the output is a terminal.
-    ///   - output: takes one finished line with its line feed; standard error when nil.
+    ///   - colors: used only if the output is a terminal.
+    ///   - output: receives each line with its line feed. The default is standard error.
     public convenience init(
         filter: LogFilter, format: Format = .plaintext, colors: Bool = true,
         output: (@Sendable ([UInt8]) -> Void)? = nil
@@ -40,7 +40,7 @@ public final class AgentLog: Sendable {
         self.init(filter: filter, format: format, colors: colors, isCorrosions: false, output: output)
     }
 
-    /// - Parameter isCorrosions: to standard output, and with the five levels that Corrosion has.
+    /// - Parameter isCorrosions: logs as Corrosion does, to standard output and with its five levels.
     package init(filter: LogFilter, format: Format, colors: Bool, isCorrosions: Bool, output: (@Sendable ([UInt8]) -> Void)? = nil) {
         state = Mutex(State(filter: filter, initial: filter))
         let descriptor = isCorrosions ? STDOUT_FILENO : STDERR_FILENO
@@ -71,15 +71,15 @@ public final class AgentLog: Sendable {
         return Logger(label: label, threshold: threshold) { self.write($0) }
     }
 
-    /// What is logged now.
+    /// The current filter.
     public var filter: LogFilter { state.withLock { $0.filter } }
 
     public func setFilter(_ filter: LogFilter) { state.withLock { $0.apply(filter) } }
 
-    /// Back to the filter of the start.
+    /// Restores the filter that was set at startup.
     public func resetFilter() { state.withLock { $0.apply($0.initial) } }
 
-    /// Waits until all that was logged is written, but no longer than `duration`: before somebody else writes to standard error.
+    /// Waits up to `duration` until all lines are written. Call it before writing to standard error directly.
     public func flush(atMost duration: Duration = .milliseconds(500)) {
         if case .lines(let writer) = destination { writer.flush(atMost: duration) }
     }

@@ -2,12 +2,11 @@ import Glibc
 import PatinaIO
 import PatinaJSON
 
-/// What a record looks like as a line of the log. Messages may carry text of strangers: one message stays one line, and sends no control
-/// codes to a terminal.
+/// Formats a record as one log line. Messages may contain untrusted text, so line breaks and terminal control codes are escaped.
 struct LineLayout: Sendable {
     let format: AgentLog.Format
     let usesColors: Bool
-    /// Levels have the names that readers of Corrosion's log know.
+    /// Uses Corrosion's level names.
     var isCorrosions = false
 
     /// The finished line, its line feed included.
@@ -50,16 +49,16 @@ struct LineLayout: Sendable {
 }
 
 extension Logger.Record {
-    /// What stands where lines are missing.
+    /// The record that marks where lines were dropped.
     static func lost(_ count: Int, at stream: String = "standard error") -> Logger.Record {
         Logger.Record(
-            level: .warning, label: "patina.log", message: "log lines are missing: \(stream) took none",
+            level: .warning, label: "patina.log", message: "log lines were dropped because \(stream) was blocked",
             metadata: ["count": "\(count)"])
     }
 }
 
 extension Logger.Level {
-    /// The nearest of Corrosion's five.
+    /// The closest of Corrosion's five levels.
     package var nameInCorrosion: String {
         switch self {
         case .trace: "TRACE"

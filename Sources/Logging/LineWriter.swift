@@ -3,23 +3,23 @@ import PatinaIO
 import PatinaProtocol
 import Synchronization
 
-/// Writes finished lines to a descriptor on a thread of its own: one that takes nothing, like the pipe to a journal that hangs, holds up
-/// nobody who logs. What waits is bounded; what finds no room is counted, and said in one line as soon as there is room again.
+/// Writes log lines to a descriptor on a dedicated thread, so that a blocked output, such as the pipe to a hung journal, never blocks a
+/// caller. The buffer is bounded. Lines that do not fit are dropped, and their count is logged when the output resumes.
 final class LineWriter: Sendable {
-    /// How much may wait, and for how long at the end.
+    /// The size of the buffer, and the flush timeout at exit.
     struct Limits: Hashable, Sendable {
-        /// Bytes of lines that wait at most.
+        /// The maximum size of the buffered lines in bytes.
         var waitingBytes = 1 << 20
-        /// So many more for critical lines, which are the last that a broken agent has to say.
+        /// Extra space for critical lines, which are the last output of a failing agent.
         var criticalBytes = 64 << 10
-        /// How long the end of the process waits for the descriptor.
+        /// How long process exit waits for the buffer to be written.
         var exitGrace = Duration.seconds(1)
     }
 
     private struct State {
         /// Whole lines.
         var waiting: [UInt8] = []
-        /// Lines that found no room since the thread last looked.
+        /// Lines dropped since the thread last took the buffer.
         var lost = 0
         var hasThread = false
         var isWriting = false
@@ -27,7 +27,7 @@ final class LineWriter: Sendable {
         var isIdle: Bool { waiting.isEmpty && lost == 0 && !isWriting }
     }
 
-    /// Those that the end of the process waits for.
+    /// The writers to flush at exit.
     private static let writers = Mutex<[LineWriter]>([])
 
     private let descriptor: CInt
@@ -35,14 +35,14 @@ final class LineWriter: Sendable {
     private let lossLine: @Sendable (Int) -> [UInt8]
     private let state = Monitor(State())
 
-    /// - Parameter lossLine: the line, with its line feed, that says that so many are missing.
+    /// - Parameter lossLine: returns the line, with its line feed, that reports a number of dropped lines.
     init(descriptor: CInt, limits: Limits = Limits(), lossLine: @escaping @Sendable (Int) -> [UInt8]) {
         self.descriptor = descriptor
         self.limits = limits
         self.lossLine = lossLine
     }
 
-    /// Takes a line with its line feed. Never waits for the descriptor.
+    /// Buffers a line with its line feed. Never blocks on the descriptor.
     func write(_ line: [UInt8], isCritical: Bool = false) {
         let mustStart = state.withLockBroadcasting { state in
             let room = limits.waitingBytes + (isCritical ? limits.criticalBytes : 0)
@@ -77,7 +77,7 @@ final class LineWriter: Sendable {
         }
     }
 
-    /// What waits, and behind it what is missing.
+    /// Waits for buffered lines and returns them, followed by the report of any dropped lines.
     private func next() -> [UInt8] {
         let (lines, lost) = state.wait { state -> ([UInt8], Int)? in
             guard !state.waiting.isEmpty || state.lost > 0 else { return nil }
@@ -100,17 +100,17 @@ final class LineWriter: Sendable {
             if count >= 0 {
                 rest = rest.dropFirst(count)
             } else if errno == EAGAIN {
-                // Whoever shares the descriptor made it non-blocking.
+                // Another process that shares the descriptor made it non-blocking.
                 var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 poll(&wanted, 1, -1)
             } else if errno != EINTR {
-                // Nobody will ever read it.
+                // The output is broken, so the lines are discarded.
                 return
             }
         }
     }
 
-    /// Whole lines that the system writes in one go: other processes may write to the same pipe.
+    /// The length of the whole lines that fit one atomic write. Other processes may write to the same pipe.
     private static func pieceLength(_ lines: ArraySlice<UInt8>) -> Int {
         let feed = UInt8(ascii: "\n")
         let end = lines.prefix(Int(PIPE_BUF)).lastIndex(of: feed) ?? lines.firstIndex(of: feed)

@@ -1,12 +1,12 @@
-/// Which messages are logged: a level, and exceptions for parts of the program.
+/// Selects the messages to log: a default level, and overrides for individual components.
 ///
-/// The form is that of `RUST_LOG`: directives separated by commas, each a level (`debug`), or a target and a level
-/// (`patina.http=debug`), or a target alone (everything of it). A target is the start of a logger's label; the longest wins.
+/// The syntax is that of `RUST_LOG`: comma-separated directives, each a level (`debug`), a target and a level (`patina.http=debug`), or a
+/// target alone (all of its messages). A target is a prefix of a logger's label, and the longest match wins.
 public struct LogFilter: Hashable, Sendable {
-    /// Directives in one filter at most.
+    /// The maximum number of directives in a filter.
     public static let directiveLimit = 64
 
-    /// For targets that are not named; nil when nothing of them is logged.
+    /// The level of targets that no directive names; nil if they log nothing.
     public private(set) var level: Logger.Level?
     /// Longest target first.
     private var targets: [Target] = []
@@ -19,7 +19,7 @@ public struct LogFilter: Hashable, Sendable {
     /// Everything from `level` up.
     public init(level: Logger.Level = .info) { self.level = level }
 
-    /// Parses a filter. The error names the directive that is not understood.
+    /// Parses a filter. The error names the invalid directive.
     public init(_ text: String) throws(LogFilterError) {
         level = .error
         var sawLevel = false
@@ -57,7 +57,7 @@ public struct LogFilter: Hashable, Sendable {
         return level
     }
 
-    /// The doubly optional result tells "off" from "no such level".
+    /// The double optional distinguishes "off" from an unknown level.
     private static func level(named name: String) -> Logger.Level?? {
         switch name.lowercased() {
         case "trace": .some(.trace)
@@ -81,12 +81,12 @@ public struct LogFilter: Hashable, Sendable {
     }
 }
 
-/// A part of a log filter that is not understood.
+/// An invalid directive in a log filter.
 public struct LogFilterError: Error, Hashable, Sendable, CustomStringConvertible {
     public let directive: String
 
     public var description: String {
-        "the log filter \"\(directive)\" is not understood: write a level (trace, debug, info, warn, error, off), or target=level"
+        "invalid log filter \"\(directive)\": expected a level (trace, debug, info, warn, error, off) or target=level"
     }
 }
 

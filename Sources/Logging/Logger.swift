@@ -1,8 +1,8 @@
-/// Takes messages of one part of the program, named by its label.
+/// Logs the messages of one component, identified by its label.
 ///
-/// A message below the level costs one atomic load: neither its text nor its metadata is made then.
+/// A disabled message costs one atomic load: neither its text nor its metadata is evaluated.
 public struct Logger: Sendable {
-    /// How much a message matters, in ascending order.
+    /// The severity of a message, in ascending order.
     public enum Level: String, Hashable, Sendable, CaseIterable, Comparable {
         case trace, debug, info, notice, warning, error, critical
 
@@ -22,10 +22,10 @@ public struct Logger: Sendable {
     }
 
     public typealias Message = String
-    /// What belongs to a message, by name. Written in the order of the names.
+    /// Structured fields of a message. They are written in key order.
     public typealias Metadata = [String: String]
 
-    /// One message that passed the level.
+    /// One message that passed the filter.
     public struct Record: Hashable, Sendable {
         public let level: Level
         public let label: String
@@ -34,14 +34,14 @@ public struct Logger: Sendable {
     }
 
     public let label: String
-    /// The least level that is taken here, whatever the log's filter lets pass.
+    /// The minimum level of this logger, applied in addition to the log's filter.
     public var logLevel: Level
     private let threshold: Threshold
     private let take: @Sendable (Record) -> Void
 
-    /// A logger of its own, for tests and programs without an `AgentLog`.
+    /// Creates a standalone logger, for tests and programs without an `AgentLog`.
     ///
-    /// - Parameter take: gets each record on the thread that logs it, and must not block.
+    /// - Parameter take: receives each record on the logging thread, and must not block.
     public init(label: String, level: Level = .info, _ take: @escaping @Sendable (Record) -> Void) {
         self.init(label: label, level: level, threshold: Threshold(.trace), take)
     }
@@ -53,13 +53,13 @@ public struct Logger: Sendable {
         self.take = take
     }
 
-    /// Takes nothing.
+    /// Discards all messages.
     public static let silent = Logger(label: "silent", threshold: Threshold(nil)) { _ in }
 
-    /// Whether a message of this level is taken now.
+    /// Whether messages of this level are currently logged.
     public func takes(_ level: Level) -> Bool { level >= logLevel && threshold.passes(level) }
 
-    /// Logs a message; `message` and `metadata` are evaluated only when it is taken.
+    /// Logs a message. `message` and `metadata` are evaluated only if the level is enabled.
     public func log(_ level: Level, _ message: @autoclosure () -> Message, metadata: @autoclosure () -> Metadata = [:]) {
         guard takes(level) else { return }
         take(Record(level: level, label: label, message: message(), metadata: metadata()))

@@ -1,10 +1,10 @@
 import Synchronization
 
-/// The least level that passes, shared by all loggers of a label; it may change while they are in use.
+/// The minimum level shared by all loggers with one label. It is atomic, because it may change while they are in use.
 final class Threshold: Sendable {
     private let rank: Atomic<UInt8>
 
-    /// - Parameter level: nil lets nothing pass.
+    /// - Parameter level: nil disables all messages.
     init(_ level: Logger.Level?) { rank = Atomic(Self.rank(level)) }
 
     func set(_ level: Logger.Level?) { rank.store(Self.rank(level), ordering: .relaxed) }

@@ -2,17 +2,17 @@ import Glibc
 import PatinaProtocol
 
 extension Instant {
-    /// The machine's monotonic clock: deadlines of event loops and of threads that wait.
+    /// The monotonic system clock, used for event loop deadlines and timed waits.
     public static var now: Instant { read(CLOCK_MONOTONIC) }
 
-    /// The same clock as of some milliseconds ago at most, for a fraction of the price.
+    /// The same clock, a few milliseconds stale at most and much cheaper to read.
     public static var coarseNow: Instant { read(CLOCK_MONOTONIC_COARSE) }
 
-    /// How long the calling thread has worked: its processor time, and a guess for each time that it waited for the disk or a lock. Not
-    /// the time for which others had the processor. A system call.
+    /// How long the calling thread has worked: its CPU time, plus an estimate for each wait on the disk or a lock. Time during which it was
+    /// preempted does not count. Costs a system call.
     public static var ofThread: Instant {
         var usage = rusage()
-        // RUSAGE_THREAD, which Swift does not get from the headers.
+        // 1 is RUSAGE_THREAD, which Swift does not import from the headers.
         getrusage(1, &usage)
         let microseconds = [usage.ru_utime, usage.ru_stime].reduce(0) { $0 + $1.tv_sec * 1_000_000 + $1.tv_usec } + 500 * usage.ru_nvcsw
         return Instant(nanoseconds: Int64(microseconds) * 1_000)

@@ -1,12 +1,12 @@
 import Glibc
 
-/// What the system said no to.
+/// A failed system call, with its `errno`.
 public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The call that failed, and the file that it was about, if any: `open /etc/patina.toml`.
     public let call: String
     /// `errno`
     public let code: CInt
-    /// The bytes that a file may have, when the limit is Patina's and not the system's.
+    /// The maximum file size in bytes, if Patina imposed the limit and not the system.
     private var limit: Int?
 
     public init(_ call: String, code: CInt = errno) {
@@ -20,7 +20,7 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
         self.limit = limit
     }
 
-    /// The system's words for the error, or the limit that was exceeded.
+    /// The `strerror` text, or the limit that was exceeded.
     public var reason: String {
         guard let limit else { return String(cString: strerror(code)) }
         let rounded = limit % (1 << 20) == 0 ? " (\(limit >> 20) MiB)" : limit % (1 << 10) == 0 ? " (\(limit >> 10) KiB)" : ""

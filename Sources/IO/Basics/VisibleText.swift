@@ -1,15 +1,15 @@
-/// Text of strangers on its way to people. A terminal obeys control characters, and a reader believes what stands on a line of its own:
-/// here they are shown, not sent.
+/// Escapes control characters in untrusted text before it is printed or logged, so that the text can neither control a terminal nor forge a
+/// line of output.
 public enum VisibleText {
-    /// How a character is written in place of itself.
+    /// The escape syntax.
     public enum Form: Sendable {
         /// `\u{1b}`
         case plain
-        /// `\u001b`, which within JSON is the same text as before.
+        /// `\u001b`, which leaves the meaning of a JSON string unchanged.
         case json
     }
 
-    /// - Parameter keepsLines: line feeds, CR LF and tabs stay, for text that may have several lines.
+    /// - Parameter keepsLines: leaves line feeds, CR LF and tabs unescaped, for multi-line text.
     public static func shown(_ text: String, as form: Form = .plain, keepsLines: Bool = false) -> String {
         guard text.utf8.contains(where: mayBegin) else { return text }
         var result = ""
@@ -29,10 +29,10 @@ public enum VisibleText {
         return result
     }
 
-    /// The first bytes of all characters that are meant, and of some others.
+    /// A fast filter: true for the first UTF-8 byte of every character that is escaped, and of some others.
     private static func mayBegin(_ byte: UInt8) -> Bool { byte < 0x20 || byte == 0x7F || byte == 0xC2 || byte == 0xE2 }
 
-    /// Control characters, what ends a line, and what turns the direction of the text behind it: the rest of the line would read otherwise.
+    /// Control characters, line and paragraph separators, and bidirectional overrides, which would reorder the rest of the line.
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0...0x1F, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069: true

@@ -1,9 +1,8 @@
 import Glibc
 
-/// What the system tells, or is told, beside the bytes of a packet: control messages of `sendmsg` and `recvmsg`, one behind the other
-/// in a buffer that is used again and again.
+/// A reusable buffer for the ancillary data (control messages) of `sendmsg` and `recvmsg`.
 struct ControlMessages: ~Copyable {
-    /// More than all that are ever asked for together.
+    /// Enough for all control messages that are ever used together.
     static let capacity = 256
 
     let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
@@ -18,7 +17,7 @@ struct ControlMessages: ~Copyable {
     mutating func append<Payload: BitwiseCopyable>(level: CInt, type: CInt, _ payload: Payload) {
         let header = MemoryLayout<cmsghdr>.size
         let space = Self.space(header + MemoryLayout<Payload>.size)
-        precondition(count + space <= Self.capacity, "the control buffer holds all messages that are ever sent")
+        precondition(count + space <= Self.capacity, "the control buffer must hold every control message that is sent")
         (memory + count).initializeMemory(as: UInt8.self, repeating: 0, count: space)
         let start = (memory + count).bindMemory(to: cmsghdr.self, capacity: 1)
         start.pointee.cmsg_len = header + MemoryLayout<Payload>.size
@@ -28,7 +27,7 @@ struct ControlMessages: ~Copyable {
         count += space
     }
 
-    /// Calls `body` with each message that the system wrote: its level, its type, and its payload.
+    /// Calls `body` with the level, type and payload of each message that the kernel wrote.
     func forEach(in length: Int, _ body: (CInt, CInt, UnsafeRawBufferPointer) -> Void) {
         let header = MemoryLayout<cmsghdr>.size
         var offset = 0

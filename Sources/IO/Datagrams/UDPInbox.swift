@@ -1,16 +1,16 @@
 import Glibc
 import PatinaProtocol
 
-/// Where packets of a socket arrive: memory for one call of the system, used again for the next.
+/// The receive buffer of a UDP socket, reused for every `recvmsg` call.
 public final class UDPInbox {
-    /// Packets of one sender.
+    /// One or more packets from one sender, coalesced by the kernel (GRO).
     public struct Arrival {
-        /// One packet behind the other.
+        /// The packets, concatenated.
         public let bytes: UnsafeRawBufferPointer
         /// Bytes of each packet; the last may be shorter.
         public let segment: Int
         public let remote: Address
-        /// The address of ours that they were sent to, when the socket is bound to all of them.
+        /// The local destination address, if the socket is bound to the wildcard address.
         public let local: Address?
     }
 
@@ -20,7 +20,7 @@ public final class UDPInbox {
         case failed(CInt)
     }
 
-    /// The kernel puts no more together than one packet can hold.
+    /// The kernel coalesces at most the maximum size of one datagram.
     private static let capacity = 65_536
 
     private let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
@@ -70,7 +70,7 @@ public final class UDPInbox {
             default: break
             }
         }
-        // An IP socket has no other senders; port 0 is refused further on.
+        // An IP socket only has IP senders. The fallback's port 0 is rejected later.
         let remote = Address(name) ?? Address(ipv4: 0, port: 0)
         return Arrival(bytes: UnsafeRawBufferPointer(start: memory, count: count), segment: max(1, segment), remote: remote, local: local)
     }

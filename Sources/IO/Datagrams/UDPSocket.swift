@@ -1,10 +1,10 @@
 import Glibc
 import PatinaProtocol
 
-/// A socket for datagrams, which does not block. Whatever the system says of one packet is the fate of that packet: no error ends anything.
-/// It belongs to one thread.
+/// A non-blocking UDP socket with segmentation offload, used by one thread. A send or receive error affects only that packet and never
+/// closes the socket.
 public final class UDPSocket {
-    /// What became of one packet, or of one batch of packets.
+    /// The outcome of sending one packet or one batch.
     public enum Outcome: Equatable, Sendable {
         case sent, blocked
         case refused(CInt)
@@ -12,17 +12,17 @@ public final class UDPSocket {
 
     public private(set) var descriptor: CInt
     public let family: CInt
-    /// With the port that the system chose.
+    /// Includes the port that the kernel chose.
     public let localAddress: Address
-    /// Whether the kernel cuts batches into packets. Turned off for good when a device proves unable to.
+    /// Whether the kernel splits batches into packets (GSO). Disabled permanently if a device turns out not to support it.
     public private(set) var segmentation: Bool
     private var control = ControlMessages()
     private let inbox = UDPInbox()
 
     /// - Parameters:
-    ///   - segmentation: packets are handed over in batches, where the kernel can cut them.
-    ///   - fragments: packets may be larger than a path takes; else the system refuses them.
-    /// - Throws: when the address cannot be had.
+    ///   - segmentation: sends packets in batches if the kernel can split them.
+    ///   - fragments: allows packets larger than the path MTU; otherwise the kernel rejects them.
+    /// - Throws: if the address cannot be bound.
     public init(bind address: Address, segmentation: Bool, fragments: Bool = false) throws(SystemError) {
         family = address.socketFamily
         descriptor = socket(family, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
@@ -40,14 +40,14 @@ public final class UDPSocket {
 
     deinit { close() }
 
-    /// Frees the port. Nothing can be sent or received any more.
+    /// Releases the port. Nothing can be sent or received afterwards.
     public func close() {
         guard descriptor >= 0 else { return }
         Glibc.close(descriptor)
         descriptor = -1
     }
 
-    /// What has arrived next, if anything has. The bytes are valid until the next call.
+    /// Returns the next packets, if any have arrived. The bytes are valid until the next call.
     public func receive() -> UDPInbox.Reading { descriptor >= 0 ? inbox.read(descriptor) : .nothing }
 
     /// Sends packets of `segment` bytes each, the last of which may be shorter.
@@ -59,8 +59,8 @@ public final class UDPSocket {
             switch outcome {
             // The device cannot compute checksums of such batches.
             case .refused(EIO): segmentation = false
-            // The packets are larger than the interface takes, as those are that search for the path's size. Kernels before 2025 say the
-            // same of a device that cannot segment; then a batch of small ones is refused too.
+            // The packets exceed the interface's MTU, as path MTU probes may. Kernels before 2025 return the same error for a device that
+            // cannot segment; in that case a batch of small packets fails too.
             case .refused(EMSGSIZE): break
             case .refused(EINVAL): if segment <= UDPSocket.commonBytes { segmentation = false }
             default: return outcome
@@ -77,7 +77,7 @@ public final class UDPSocket {
         return result
     }
 
-    /// Every interface that QUIC works on takes packets of this size.
+    /// Every interface that supports QUIC accepts packets of this size.
     private static let commonBytes = 1_200
 
     private func sendOnce(_ bytes: UnsafeRawBufferPointer, segment: UInt16?, to remote: SocketAddress, from source: Address?) -> Outcome {
@@ -123,16 +123,16 @@ public final class UDPSocket {
         // Best effort: the system caps buffers at net.core.{r,w}mem_max.
         Sockets.set(descriptor, SOL_SOCKET, SO_RCVBUF, 4 * 1_024 * 1_024)
         Sockets.set(descriptor, SOL_SOCKET, SO_SNDBUF, 4 * 1_024 * 1_024)
-        // Packets of one sender that came together are read together, where the kernel can do that.
+        // Let the kernel coalesce packets from one sender, if it can.
         Sockets.set(descriptor, CInt(IPPROTO_UDP), UDPOption.receiveOffload, 1)
-        // Who searches for the path's packet size needs packets that nobody fragments.
+        // Path MTU discovery needs packets that are not fragmented.
         let discovery = fragments ? IP_PMTUDISC_DONT : IP_PMTUDISC_PROBE
         Sockets.set(descriptor, CInt(IPPROTO_IP), IP_MTU_DISCOVER, discovery)
         if family == AF_INET6 {
             Sockets.set(descriptor, CInt(IPPROTO_IPV6), IPV6_V6ONLY, 0)
             Sockets.set(descriptor, CInt(IPPROTO_IPV6), IPV6_MTU_DISCOVER, fragments ? IPV6_PMTUDISC_DONT : IPV6_PMTUDISC_PROBE)
         }
-        // Bound to every address of the host, answers must name the address that they come from.
+        // A socket on the wildcard address must reply from the address that the request was sent to.
         if address.isUnspecified {
             if family == AF_INET6 {
                 Sockets.set(descriptor, CInt(IPPROTO_IPV6), IPV6_RECVPKTINFO, 1)
@@ -152,7 +152,7 @@ public final class UDPSocket {
 }
 
 extension Sockets {
-    /// A socket that sends datagrams to one address, and gets them from there alone. It does not block, and nobody can guess its port.
+    /// Returns a non-blocking UDP socket that is connected to one address. Its local port is random.
     public static func connectDatagrams(to address: Address) throws(SystemError) -> CInt {
         let descriptor = socket(address.socketFamily, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
         guard descriptor >= 0 else { throw SystemError("socket") }
@@ -167,15 +167,15 @@ extension Sockets {
     }
 }
 
-/// Options of linux/udp.h, which Glibc does not carry. Each is also the type of the control message that goes with it.
+/// Socket options from linux/udp.h that Glibc does not define. Each is also the type of the corresponding control message.
 public enum UDPOption {
-    /// `UDP_SEGMENT`: the kernel cuts what is sent into packets of this size.
+    /// `UDP_SEGMENT`: the kernel splits the data into packets of this size.
     public static let segment: CInt = 103
-    /// `UDP_GRO`: the kernel puts packets of one sender together, and tells their size.
+    /// `UDP_GRO`: the kernel coalesces packets from one sender and reports their size.
     public static let receiveOffload: CInt = 104
 }
 
-/// `struct in6_pktinfo`, which Glibc shows to GNU sources only.
+/// `struct in6_pktinfo`, which Glibc declares only with `_GNU_SOURCE`.
 struct IPv6PacketInformation: BitwiseCopyable {
     let high: UInt64
     let low: UInt64

@@ -11,11 +11,11 @@ package struct FileOwnership: Hashable, Sendable {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
         (user, group) = (status.st_uid, status.st_gid)
-        // With an access list the group's bits are its mask, which may allow more than the group had.
+        // With an ACL the group bits are the ACL's mask, which may allow more than the group had.
         mode = Files.hasAccessList(path) ? Self.withoutGroup(status.st_mode & 0o777) : status.st_mode & 0o777
     }
 
-    /// Gives them to an open file, as far as this process may.
+    /// Applies the owner, group and mode to an open file, as far as this process is permitted to.
     func apply(to descriptor: CInt, of path: String) throws(SystemError) {
         let keepsGroup = fchown(descriptor, user, group) == 0 || fchown(descriptor, uid_t.max, group) == 0
         guard fchmod(descriptor, keepsGroup ? mode : Self.withoutGroup(mode)) == 0 else { throw SystemError("chmod \(path)") }

@@ -1,21 +1,21 @@
 import Glibc
 import PatinaProtocol
 
-/// What a path leads to, for who wants to write there. Links are followed, also to a file that is not there yet.
+/// Classifies the target of a path that is about to be written. Symbolic links are followed, even to a file that does not exist yet.
 public enum FileDestination: Hashable, Sendable {
-    /// A file, or the place for one.
+    /// A regular file, which may not exist yet.
     case file(String)
-    /// A pipe, a terminal or another device that takes bytes as they come: it is written to, never read and never replaced.
+    /// A pipe, a terminal or another character device. It is only written to, never read or replaced.
     case stream(String)
-    /// Standard output (1) or standard error (2) of this process, whatever that is.
+    /// Standard output (1) or standard error (2) of this process.
     case output(CInt)
-    /// What cannot be written as a file is: "a directory", "a socket", "a disk".
+    /// Something that cannot be written like a file: "a directory", "a socket", "a disk".
     case other(String)
 
-    /// As many as Linux follows.
+    /// The limit that Linux uses.
     private static let linksMaximum = 40
 
-    /// - Throws: ELOOP when links lead in a circle, and what else keeps one from looking.
+    /// - Throws: ELOOP for a cycle of links, or the error of `stat`.
     public init(_ path: String) throws(SystemError) {
         var path = path
         if path.hasSuffix("/") {
@@ -36,7 +36,7 @@ public enum FileDestination: Hashable, Sendable {
             let isThere = stat(path, &status) == 0
             guard isThere || errno == ENOENT else { throw SystemError("open \(path)") }
             let target = (try? Files.linkTarget(path)).map { $0.hasPrefix("/") ? $0 : "\(parent ?? ".")/\($0)" }
-            // Links of /proc lead to what has no path.
+            // A link in /proc may point to something that has no path.
             guard let target, !isThere || Files.exists(target) else {
                 self = isThere ? FileDestination(path, status.st_mode & S_IFMT) : .file(path)
                 return
@@ -58,7 +58,7 @@ public enum FileDestination: Hashable, Sendable {
 }
 
 extension Files {
-    /// A path without links; nil when there is nothing.
+    /// The path with all links resolved; nil if it does not exist.
     static func resolved(_ path: String) -> String? {
         guard let resolved = realpath(path, nil) else { return nil }
         defer { free(resolved) }
@@ -67,8 +67,8 @@ extension Files {
 
     /// Writes to a pipe or a device.
     ///
-    /// - Parameter patience: how long it may take nothing.
-    /// - Throws: ENXIO when nobody reads a pipe, EPIPE when its reader ends, ETIMEDOUT when it reads no more.
+    /// - Parameter timeout: how long the write may make no progress.
+    /// - Throws: ENXIO if a pipe has no reader, EPIPE if its reader exits, ETIMEDOUT if the reader stops reading.
     public static func send(_ bytes: [UInt8], toStream path: String, patience: Duration) throws(SystemError) {
         let deadline = Instant.now + patience
         while true {
@@ -79,12 +79,12 @@ extension Files {
             }
             let error = SystemError("open \(path)")
             guard error.code == ENXIO || error.code == EINTR, Instant.now < deadline else { throw error }
-            // Nothing tells when a reader comes.
+            // There is no event for a reader opening the pipe, so poll.
             poll(nil, 0, 10)
         }
     }
 
-    /// The same for a descriptor, which may be one that waits.
+    /// The same for a descriptor, which may be in blocking mode.
     public static func send(_ bytes: [UInt8], to descriptor: CInt, patience: Duration) throws(SystemError) {
         var rest = bytes[...]
         var deadline = Instant.now + patience
@@ -92,14 +92,14 @@ extension Files {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
             let count = poll(&wanted, 1, CInt(clamping: patience.milliseconds))
             guard count != 0 else { throw SystemError("write", code: ETIMEDOUT) }
-            // A pipe that has room takes so many bytes at once, however it was opened.
+            // A writable pipe accepts this many bytes without blocking, whatever its mode.
             let written = count < 0 ? -1 : rest.prefix(Int(PIPE_BUF)).withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             guard written >= 0 || errno == EINTR || errno == EAGAIN else { throw SystemError("write") }
             if written > 0 {
                 rest = rest.dropFirst(written)
                 deadline = .now + patience
             } else {
-                // Some devices say that they have room, and take nothing.
+                // Some devices report that they are writable and accept nothing.
                 guard Instant.now < deadline else { throw SystemError("write", code: ETIMEDOUT) }
                 poll(nil, 0, 10)
             }

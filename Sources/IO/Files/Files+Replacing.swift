@@ -1,20 +1,20 @@
 import CLinux
 import Glibc
 
-/// Files that others read while they get other content.
+/// Atomic replacement of files that other processes may be reading.
 extension Files {
-    /// As `write`, but a file of this name is replaced at once: whoever reads it, or finds it after a power loss, has all of the old
-    /// content or all of the new. Only files and links are replaced: for a device, a pipe or a socket the error is ENOTSUP.
+    /// Like `write`, but atomic: a reader, even after a power loss, sees all of the old content or all of the new. Only files and links are
+    /// replaced; a device, a pipe or a socket fails with ENOTSUP.
     public static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o644) throws(SystemError) {
         try replace(path, with: bytes, mode: mode) { (_: CInt) throws(SystemError) in }
     }
 
-    /// Gives a file other content, and leaves it its mode, its owner, its access lists and its other attributes, as far as this process
-    /// may set them. Symbolic links are followed and stay links. A missing file is created with the mode 0644.
+    /// Replaces a file's content and preserves its mode, owner, ACLs and extended attributes, as far as this process may set them. Symbolic
+    /// links are followed and stay links. A missing file is created with mode 0644.
     ///
-    /// It is replaced at once, as by `replace`. Only where that is impossible, because the file is a mount of its own or its directory
-    /// takes no new ones, or where somebody who reads it could not read the new one, because this process may not give it to its owner, it
-    /// is written in place: whoever reads it meanwhile may see a part.
+    /// The replacement is atomic, as with `replace`, unless the file is a mount point, its directory is not writable, or this process
+    /// cannot give the new file to the old owner so that a reader would lose access. In those cases the file is written in place, and a
+    /// concurrent reader may see partial content.
     public static func renew(_ path: String, with bytes: [UInt8]) throws(SystemError) { try renew(path, with: bytes, former: nil) }
 
     /// As `renew`, but a missing file gets the owner and mode that it had before.
@@ -76,7 +76,7 @@ extension Files {
         close(directory)
     }
 
-    /// Hidden, because programs read all files of a directory, and random, because several may write the same file at a time.
+    /// Hidden, because some programs read every file of a directory. Random, because several processes may write the same file at once.
     private static func temporaryName(beside path: String) -> String {
         "\(parent(of: path) ?? "/")/.\(String(UInt64.random(in: 0...UInt64.max), radix: 36)).new"
     }
@@ -93,13 +93,13 @@ extension Files {
             try overwrite(path, with: bytes)
         } catch {
             guard mayChangeOwner, error.code == EACCES || error.code == EPERM else { throw error }
-            // Who may replace it and not write to it can do no better.
+            // This process may replace the file but not write to it, so the owner has to change.
             try replace(path, with: bytes, mode: 0o600) { (new: CInt) throws(SystemError) in _ = try copyAttributes(of: path, old, to: new)
             }
         }
     }
 
-    /// Makes an empty file for nobody else, or leaves the one that is there. A link in its place is taken away, never followed.
+    /// Creates an empty file with mode 0600, unless a regular file exists. A symbolic link at the path is removed, never followed.
     public static func mark(_ path: String) throws(SystemError) {
         var status = stat()
         if lstat(path, &status) == 0 {
@@ -109,14 +109,14 @@ extension Files {
         try write([], to: path, flags: O_EXCL, mode: 0o600, synced: false)
     }
 
-    /// Whether this process may make files in a directory.
+    /// Whether this process may create files in a directory.
     public static func takesNewFiles(_ directory: String) -> Bool {
-        // 0x200 is AT_EACCESS: by the rights that count when a file is opened.
+        // 0x200 is AT_EACCESS: check with the effective IDs, as `open` does.
         faccessat(AT_FDCWD, directory, W_OK | X_OK, 0x200) == 0
     }
 
-    /// - Parameter prepare: gets the new file, whole and not yet in its place. By its descriptor, because who else may write in the
-    ///   directory could put a link in the place of its name.
+    /// - Parameter prepare: is called with the complete new file before the rename. It gets a descriptor, because another user who may
+    ///   write to the directory could replace the temporary name with a link.
     private static func replace(
         _ path: String, with bytes: [UInt8], mode: mode_t, prepare: (CInt) throws(SystemError) -> Void
     ) throws(SystemError) {
@@ -144,12 +144,12 @@ extension Files {
         let descriptor = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
         guard descriptor >= 0 else { throw SystemError("open \(path)") }
         defer { close(descriptor) }
-        // Room first, without changing the length (1): a file that ends where the disk does would be worse than the old one.
+        // Allocate the space first (1 is FALLOC_FL_KEEP_SIZE): a file that is cut off by a full disk would be worse than the old one.
         if fallocate(descriptor, 1, 0, off_t(bytes.count)) != 0, errno == ENOSPC || errno == EDQUOT { throw SystemError("write \(path)") }
         do throws(SystemError) {
             try fill(descriptor, with: bytes, of: path)
         } catch {
-            // Not every disk can say before whether there is room. What was there has its own.
+            // Not every file system supports `fallocate`. Restore the old content, whose space is already allocated.
             if let old, lseek(descriptor, 0, SEEK_SET) == 0 { try? fill(descriptor, with: old, of: path) }
             throw error
         }
@@ -163,18 +163,18 @@ extension Files {
     // MARK: Attributes
 
     private static let accessList = "system.posix_acl_access"
-    /// What says something of the content, and not of the file: signatures, and the rights of a program.
+    /// Attributes that describe the content and must not be copied: signatures and file capabilities.
     private static let attributesOfContent = ["security.ima", "security.evm", "security.capability"]
-    /// The system's own bound for one attribute, and for the names of all.
+    /// The kernel's limit for one attribute, and for the list of names.
     private static let attributeBytes = 65_536
 
-    /// - Returns: whether all who may read the old file may read the new one.
+    /// - Returns: whether every user who may read the old file may read the new one.
     private static func copyAttributes(of old: String, _ status: stat, to new: CInt) throws(SystemError) -> Bool {
-        // In this order: a change of the owner takes special bits of the mode away, and access lists have a part of the mode.
+        // The order matters: changing the owner clears the setuid and setgid bits, and an ACL sets part of the mode.
         let keepsOwner = fchown(new, status.st_uid, status.st_gid) == 0
         let keepsGroup = keepsOwner || fchown(new, uid_t.max, status.st_gid) == 0
         let names = attributes(of: old)
-        // The directory may have given it one.
+        // The new file may have inherited an ACL from its directory.
         if !names.contains(accessList) { fremovexattr(new, accessList) }
         var keepsLists = true
         for name in names where !attributesOfContent.contains(name) {
@@ -182,13 +182,13 @@ extension Files {
                 fsetxattr(new, name, value, value.count, 0) != 0
             else { continue }
             if errno == ENOSPC || errno == EDQUOT { throw SystemError("setxattr \(name) of \(old)") }
-            // Those of the system and of its security modules say who may read.
+            // System and security attributes control who may read the file.
             if !name.hasPrefix("user.") && !name.hasPrefix("trusted.") { keepsLists = false }
         }
-        // A program that runs with its owner's rights is none of another owner.
+        // The setuid and setgid bits must not carry over to another owner.
         let mode = (keepsGroup ? status.st_mode : FileOwnership.withoutGroup(status.st_mode)) & (keepsOwner ? 0o7777 : 0o1777)
         var present = stat()
-        // Not without need: on some disks it takes the access list away.
+        // Only if needed: on some file systems `chmod` removes the ACL.
         if fstat(new, &present) != 0 || present.st_mode & 0o7777 != mode {
             guard fchmod(new, mode) == 0 else { throw SystemError("chmod \(old)") }
         }

@@ -1,12 +1,12 @@
 import Glibc
 
-/// Whole files and directories, for what is read and written once: configuration, certificates, reports. Every call blocks.
+/// Blocking helpers for whole files and directories, such as configuration, certificates and reports.
 public enum Files {
     // MARK: Reading
 
-    /// The content of a file, or of a pipe to its end.
+    /// Reads a file, or a pipe until its end.
     ///
-    /// - Parameter limit: bytes; a longer file is refused with EFBIG, and the error names the limit.
+    /// - Parameter limit: the maximum size in bytes. A longer file fails with EFBIG, and the error names the limit.
     public static func read(_ path: String, limit: Int = 1 << 30) throws(SystemError) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw SystemError("open \(path)") }
@@ -15,7 +15,7 @@ public enum Files {
         guard fstat(descriptor, &status) == 0 else { throw SystemError("read \(path)") }
         guard status.st_mode & S_IFMT != S_IFDIR else { throw SystemError("read \(path)", code: EISDIR) }
         var result: [UInt8] = []
-        // One more than the file has, so that its end is seen without another round.
+        // One byte more than the file's size, so that the end is detected without growing the buffer.
         var room = min(max(4_096, Int(status.st_size) + 1), limit + 1)
         while true {
             var count = 0
@@ -30,10 +30,10 @@ public enum Files {
         }
     }
 
-    /// The content of a file as text; what is not UTF-8 is replaced by U+FFFD.
+    /// Reads a file as text. Invalid UTF-8 is replaced by U+FFFD.
     public static func text(_ path: String) throws(SystemError) -> String { String(decoding: try read(path), as: UTF8.self) }
 
-    /// True when there is something under this name, or what a link of this name leads to.
+    /// Whether the path exists. Symbolic links are followed.
     public static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
     /// True for a directory, and for a link to one.
@@ -42,14 +42,14 @@ public enum Files {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
-    /// Bytes that are left for anybody on the disk of a path; nil when nobody knows.
+    /// The bytes available to unprivileged users on the path's file system; nil if unknown.
     public static func freeBytes(at path: String) -> UInt64? {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else { return nil }
         return UInt64(status.f_bavail) * UInt64(status.f_frsize)
     }
 
-    /// The names in a directory, in the order of their bytes, without `.` and `..`.
+    /// The names in a directory, sorted bytewise, without `.` and `..`.
     public static func list(_ directory: String) throws(SystemError) -> [String] {
         guard let stream = opendir(directory) else { throw SystemError("list \(directory)") }
         defer { closedir(stream) }
@@ -63,7 +63,7 @@ public enum Files {
         return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
 
-    /// What a symbolic link says.
+    /// The target of a symbolic link.
     public static func linkTarget(_ path: String) throws(SystemError) -> String {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = readlink(path, &buffer, buffer.count)
@@ -73,14 +73,14 @@ public enum Files {
 
     // MARK: Writing
 
-    /// Writes a file, in place of what it had.
+    /// Writes a file, truncating any existing content.
     ///
-    /// - Parameter mode: of a file that did not exist, less what the process's mask takes away.
+    /// - Parameter mode: for a new file, before the umask is applied.
     public static func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o644) throws(SystemError) {
         try write(bytes, to: path, flags: O_TRUNC, mode: mode, synced: false)
     }
 
-    /// Writes behind what a file has, or makes one for nobody else, and returns once the disk has it.
+    /// Appends to a file and syncs it. A new file gets mode 0600.
     public static func append(_ bytes: [UInt8], to path: String) throws(SystemError) {
         try write(bytes, to: path, flags: O_APPEND, mode: 0o600, synced: true)
     }
@@ -102,7 +102,7 @@ public enum Files {
         }
     }
 
-    /// Makes a directory and those above it, also where a link leads to it. Does nothing when it is there.
+    /// Creates a directory and its parents, following a dangling symbolic link. Does nothing if the directory exists.
     public static func makeDirectory(_ path: String, mode: mode_t = 0o755) throws(SystemError) {
         if path.isEmpty || mkdir(path, mode) == 0 { return }
         let code = errno
@@ -110,7 +110,7 @@ public enum Files {
             var status = stat()
             let isThere = stat(path, &status) == 0
             if isThere, status.st_mode & S_IFMT == S_IFDIR { return }
-            // Links in a circle have another error.
+            // A cycle of links fails with ELOOP, so this recursion ends.
             guard !isThere, errno == ENOENT, let target = try? linkTarget(path) else { throw SystemError("mkdir \(path)", code: code) }
             return try makeDirectory(target.hasPrefix("/") ? target : "\(parent(of: path) ?? "")/\(target)", mode: mode)
         }
@@ -119,7 +119,7 @@ public enum Files {
         guard mkdir(path, mode) == 0 || (errno == EEXIST && isDirectory(path)) else { throw SystemError("mkdir \(path)") }
     }
 
-    /// A new directory for nobody else, among the system's temporary ones.
+    /// Creates a private directory in the system's temporary directory.
     public static func makeTemporaryDirectory(prefix: String) throws(SystemError) -> String {
         let base = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         var template = Array("\(base)/\(prefix)XXXXXX".utf8CString)
@@ -127,7 +127,7 @@ public enum Files {
         return template.withUnsafeBufferPointer { $0.baseAddress.map { String(cString: $0) } ?? base }
     }
 
-    /// Removes a file, or a directory with all that is in it; links are not followed. Does nothing when there is none.
+    /// Removes a file, or a directory recursively, without following links. Does nothing if the path does not exist.
     public static func remove(_ path: String) throws(SystemError) {
         if unlink(path) == 0 || errno == ENOENT { return }
         var status = stat()
@@ -138,7 +138,7 @@ public enum Files {
 
     // MARK: Names
 
-    /// The directory that a path is in: `.` for a name alone, nil for the root.
+    /// The parent directory of a path: `.` for a bare name, nil for the root.
     public static func parent(of path: String) -> String? {
         var rest = path[...]
         while rest.last == "/", rest.count > 1 { rest.removeLast() }
@@ -147,6 +147,6 @@ public enum Files {
         return slash == rest.startIndex ? "/" : String(rest[..<slash])
     }
 
-    /// The last part of a path.
+    /// The last component of a path.
     public static func name(of path: String) -> String { path.split(separator: "/").last.map(String.init) ?? path }
 }

@@ -1,4 +1,4 @@
-/// Something that an event loop will do at a time. It belongs to the loop's thread.
+/// A cancellable timer of an event loop. It may be used only on the loop's thread.
 public final class Deadline {
     private let loop: EventLoop
     private var work: (() -> Void)?
@@ -10,7 +10,7 @@ public final class Deadline {
 
     var isCancelled: Bool { work == nil }
 
-    /// It will not be done. Does nothing when it was done, or cancelled, already.
+    /// Cancels the timer. Does nothing if it has already fired or been cancelled.
     public func cancel() {
         guard work != nil else { return }
         work = nil

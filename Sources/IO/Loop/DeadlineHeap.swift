@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Things that are due at a time: a binary heap ordered by time, and by order of arrival among equal times.
+/// A priority queue of items by deadline: a binary heap that keeps insertion order among equal deadlines.
 public struct DeadlineHeap<Item> {
     private struct Entry {
         var deadline: Instant
@@ -12,7 +12,8 @@ public struct DeadlineHeap<Item> {
         }
     }
 
-    /// The earliest deadline; nil when there is none. Stored, because other modules would look up the types of the entries each time.
+    /// The earliest deadline; nil if the heap is empty. It is stored because computing it from another module would look up generic
+    /// metadata each time.
     public private(set) var earliest: Instant?
     private var entries: [Entry] = []
     private var nextOrder: UInt64 = 0
@@ -49,10 +50,10 @@ public struct DeadlineHeap<Item> {
 
     public mutating func removeAll() { (entries, earliest) = ([], nil) }
 
-    /// Removes every item of which `isGone` says so.
+    /// Removes every item for which `isGone` returns true.
     mutating func removeAll(where isGone: (Item) -> Bool) {
         let kept = entries.filter { !isGone($0.item) }
-        // In ascending order, which is a heap.
+        // A sorted array is a valid heap.
         entries = kept.sorted(by: <)
         earliest = entries.first?.deadline
     }

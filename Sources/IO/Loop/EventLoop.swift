@@ -3,13 +3,13 @@ import Glibc
 import PatinaProtocol
 import Synchronization
 
-/// One thread with an epoll set: it waits for descriptors, deadlines and work, and does one thing after the other.
+/// A single-threaded epoll event loop that runs descriptor handlers, timers and submitted closures one at a time.
 ///
-/// It is also an executor: `Task(executorPreference: loop)` runs on it, and an actor whose `unownedExecutor` it is; neither hops
-/// between threads to talk to code of the loop. Nothing on it may block.
+/// It is also an executor. A `Task(executorPreference: loop)`, or an actor whose `unownedExecutor` is the loop, runs on its thread and can
+/// call the loop's code without a thread hop. Nothing on the loop may block.
 ///
-/// Unchecked because the compiler does not know that `local` and what follows it belong to the thread: every access checks that, or
-/// is made by the thread itself.
+/// `Sendable` is unchecked because the compiler cannot see that `local` and the properties after it are confined to the loop's thread.
+/// Every access either checks this or is made by that thread.
 public final class EventLoop: @unchecked Sendable {
     enum Work {
         case closure(@Sendable () -> Void)
@@ -18,14 +18,14 @@ public final class EventLoop: @unchecked Sendable {
 
     private struct Inbox {
         var work: [Work] = []
-        /// The thread waits, or is about to: whoever adds work wakes it.
+        /// The thread is waiting or about to wait, so a thread that adds work must wake it.
         var isAsleep = false
         var isStopping = false
-        /// The thread is gone; nobody does what is added.
+        /// The thread has exited. New work is dropped.
         var isStopped = false
     }
 
-    /// Descriptors that become ready in one go at most; the others follow in the next.
+    /// The maximum number of ready descriptors per iteration. The rest are handled in the next.
     private static let eventLimit = 256
 
     private let poll: CInt
@@ -34,7 +34,7 @@ public final class EventLoop: @unchecked Sendable {
     private let thread = Atomic<UInt>(0)
     private let ended = OneShot<Void>()
 
-    // What only the thread touches.
+    // Confined to the loop's thread.
     @exclusivity(unchecked) private var local: [Work] = []
     @exclusivity(unchecked) private var deadlines = DeadlineHeap<Deadline>()
     private var cancelledDeadlines = 0
@@ -42,22 +42,22 @@ public final class EventLoop: @unchecked Sendable {
     private var nextWatch: UInt32 = 0
     @exclusivity(unchecked) private var clock = LoopClock()
 
-    /// Starts a loop on a thread of its own, which runs until `stop()`.
+    /// Starts a loop on its own thread, which runs until `stop()`.
     ///
-    /// - Parameter name: of the thread, for debuggers; the system keeps 15 bytes.
-    /// - Throws: when the system has no descriptors left.
+    /// - Parameter name: the thread's name, for debuggers. The kernel keeps 15 bytes.
+    /// - Throws: if no file descriptors are left.
     public static func start(named name: String) throws(SystemError) -> EventLoop {
         let loop = try EventLoop()
         startThread(named: name) { loop.run() }
         return loop
     }
 
-    /// For programs that need a loop and own none. It runs until the process ends.
+    /// A process-wide loop for callers that have none of their own. It runs until the process exits.
     public static let shared: EventLoop = {
         do {
             return try start(named: "patina-shared")
         } catch {
-            preconditionFailure("no event loop can be had: \(error)")
+            preconditionFailure("failed to start the shared event loop: \(error)")
         }
     }()
 
@@ -70,12 +70,12 @@ public final class EventLoop: @unchecked Sendable {
             close(poll)
             throw error
         }
-        // Edge-triggered, so that nobody has to read it.
+        // Edge-triggered, so that the eventfd never has to be read.
         var event = epoll_event(events: EPOLLIN.rawValue | EPOLLET.rawValue, data: epoll_data_t(u64: .max))
         guard epoll_ctl(poll, EPOLL_CTL_ADD, alarm, &event) == 0 else { throw SystemError("epoll_ctl") }
     }
 
-    // Here, because until now another thread may have been about to write to the alarm.
+    // Not closed earlier, because another thread might still have been about to write to the eventfd.
     deinit {
         close(poll)
         close(alarm)
@@ -86,19 +86,19 @@ public final class EventLoop: @unchecked Sendable {
     /// True on the loop's thread.
     public var isCurrent: Bool { thread.load(ordering: .relaxed) == patina_this_thread() }
 
-    /// Traps when called on another thread: what belongs to a loop has no locks.
+    /// Traps when called on another thread. State that belongs to a loop has no locks.
     public func preconditionCurrent() { precondition(isCurrent, "this may only be used on its event loop") }
 
-    /// Does `work` on the loop, after what was handed over before; never at once. After `stop()` it is dropped.
+    /// Runs `work` on the loop after previously submitted work, never synchronously. After `stop()` the work is dropped.
     public func execute(_ work: @escaping @Sendable () -> Void) { _ = add(.closure(work)) }
 
-    /// As `execute`, but the loop is not woken: the work is done when it is next awake, or after `wakeForWork()`.
+    /// Like `execute`, but does not wake the loop. The work runs when the loop next wakes, or after `wakeForWork()`.
     package func leave(_ work: @escaping @Sendable () -> Void) {
         if isCurrent { return local.append(.closure(work)) }
         inbox.withLock { inbox in if !inbox.isStopped { inbox.work.append(.closure(work)) } }
     }
 
-    /// Has the loop do what was left for it.
+    /// Wakes the loop if work is pending.
     package func wakeForWork() {
         let mustWake = inbox.withLock { inbox in
             guard inbox.isAsleep, !inbox.work.isEmpty else { return false }
@@ -108,7 +108,7 @@ public final class EventLoop: @unchecked Sendable {
         if mustWake { wake() }
     }
 
-    /// Does `work` on the loop and returns its result. The loop must not be stopped meanwhile.
+    /// Runs `work` on the loop and returns its result. The loop must not be stopped meanwhile.
     public func submit<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
         try await withCheckedThrowingContinuation { continuation in
             let isAccepted = add(.closure { continuation.resume(with: Swift.Result { try work() }) })
@@ -116,8 +116,7 @@ public final class EventLoop: @unchecked Sendable {
         }
     }
 
-    /// Ends the loop once it has done what it was given, and returns when its thread has ended. Descriptors that are still watched are
-    /// not closed.
+    /// Stops the loop after its pending work, and returns when its thread has exited. Descriptors that are still watched are not closed.
     public func stop() async {
         let mustWake = inbox.withLock { inbox in
             inbox.isStopping = true
@@ -128,7 +127,7 @@ public final class EventLoop: @unchecked Sendable {
         _ = await ended.wait()
     }
 
-    /// False when the thread is gone.
+    /// Returns false if the thread has exited.
     func add(_ work: Work) -> Bool {
         if isCurrent {
             local.append(work)
@@ -160,30 +159,29 @@ public final class EventLoop: @unchecked Sendable {
         return entry
     }
 
-    /// As `schedule(at:)`, so long from now.
+    /// Like `schedule(at:)`, relative to now.
     @discardableResult
     public func schedule(after duration: Duration, _ work: @escaping () -> Void) -> Deadline { schedule(at: .now + duration, work) }
 
     func deadlineCancelled() {
         preconditionCurrent()
         cancelledDeadlines += 1
-        // They would only be found when they are due; most are cancelled long before.
+        // Most timers are cancelled long before they are due, and would otherwise stay in the heap until then.
         guard cancelledDeadlines > 64, cancelledDeadlines * 2 > deadlines.count else { return }
         deadlines.removeAll { $0.isCancelled }
         cancelledDeadlines = 0
     }
 
-    /// Calls `handler` on the loop whenever the descriptor is ready for what `interest` names, again and again until it is not, and when
-    /// the other side has hung up.
+    /// Calls `handler` on the loop for as long as the descriptor is ready for `interest` (level-triggered), and when the peer hangs up.
     ///
-    /// - Parameter descriptor: not watched by this loop yet. To be closed after the watch was cancelled, not before.
+    /// - Parameter descriptor: must not be watched by this loop yet. Close it only after cancelling the watch.
     public func watch(
         _ descriptor: CInt, for interest: Readiness, _ handler: @escaping (Readiness) -> Void
     ) throws(SystemError) -> Watch {
         preconditionCurrent()
         let index = Int(descriptor)
         while watches.count <= index { watches.append(nil) }
-        precondition(watches[index] == nil, "a descriptor is watched once")
+        precondition(watches[index] == nil, "a descriptor may be watched only once")
         nextWatch &+= 1
         let watch = Watch(loop: self, descriptor: descriptor, number: nextWatch, interest: interest, handler)
         try control(EPOLL_CTL_ADD, watch, interest)
@@ -191,7 +189,7 @@ public final class EventLoop: @unchecked Sendable {
         return watch
     }
 
-    /// From any thread.
+    /// Callable from any thread.
     func change(_ watch: Watch, to interest: Readiness) {
         do {
             try control(EPOLL_CTL_MOD, watch, interest)
@@ -221,7 +219,7 @@ public final class EventLoop: @unchecked Sendable {
         defer { events.deallocate() }
         var batch: [Work] = []
         while true {
-            // What this adds waits for its turn, so that descriptors get theirs.
+            // Work that this batch adds runs in the next iteration, so that descriptors are not starved.
             if !local.isEmpty {
                 swap(&batch, &local)
                 for work in batch { perform(work) }
@@ -230,7 +228,7 @@ public final class EventLoop: @unchecked Sendable {
             fireDeadlines()
             switch collect() {
             case .stopped:
-                // They may hold on to the loop.
+                // Timers and watches may retain the loop.
                 deadlines.removeAll()
                 watches.removeAll()
                 ended.complete(())
@@ -243,7 +241,7 @@ public final class EventLoop: @unchecked Sendable {
 
     private enum Next { case busy, idle, stopped }
 
-    /// Takes what other threads handed over, and says whether there is anything to do but wait.
+    /// Collects the work that other threads submitted, and returns what the loop does next.
     private func collect() -> Next {
         inbox.withLock { inbox in
             inbox.isAsleep = false
@@ -287,7 +285,7 @@ public final class EventLoop: @unchecked Sendable {
         guard count > 0 else { return }
         for event in events[..<count] where event.data.u64 != .max {
             let descriptor = Int(event.data.u64 & 0xFFFF_FFFF)
-            // A handler before this one may have cancelled the watch, and another descriptor may have its number by now.
+            // An earlier handler may have cancelled the watch, and the descriptor number may have been reused since.
             guard let watch = watches[descriptor], watch.number == UInt32(event.data.u64 >> 32) else { continue }
             watch.handler(Readiness(events: event.events))
         }
@@ -305,19 +303,19 @@ extension EventLoop: SerialExecutor, TaskExecutor {
     public func checkIsolated() { preconditionCurrent() }
 }
 
-/// How long `epoll` waits: to the nanosecond where the kernel can (Linux 5.11), else to the millisecond. QUIC paces its packets by
-/// less than that.
+/// Waits on epoll with a nanosecond timeout where the kernel supports it (Linux 5.11), otherwise with milliseconds. QUIC pacing needs less
+/// than a millisecond.
 private struct LoopClock {
     private var isPrecise = true
 
-    /// Gives the number of events; 0 also when a signal came in between.
+    /// Returns the number of events; 0 if a signal interrupted the wait.
     mutating func wait(_ poll: CInt, _ events: UnsafeMutableBufferPointer<epoll_event>, atMost duration: Duration?) -> Int {
         let capacity = CInt(events.count)
         if isPrecise, let duration, duration > .zero {
             let nanoseconds = duration.nanoseconds
             var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
             let count = epoll_pwait2(poll, events.baseAddress, capacity, &time, nil)
-            // A sandbox that does not know the call refuses it.
+            // An older kernel or a seccomp filter may reject the call.
             if count >= 0 || errno == EINTR { return Int(max(0, count)) }
             isPrecise = false
         }

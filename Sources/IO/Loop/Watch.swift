@@ -1,16 +1,16 @@
 import CLinux
 
-/// What a descriptor is ready for.
+/// The I/O operations that a descriptor is ready for.
 public struct Readiness: OptionSet, Hashable, Sendable {
     public let rawValue: UInt8
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     public static let readable = Readiness(rawValue: 1)
     public static let writable = Readiness(rawValue: 2)
-    /// The other side has closed, or nothing will work any more. Told whatever the interest is.
+    /// The peer has closed, or the descriptor has failed. Always reported, whatever the interest.
     public static let hungUp = Readiness(rawValue: 4)
 
-    /// As epoll says it. Errors count as everything: the next call of the system names them.
+    /// Converts epoll's event mask. An error sets every flag, so that the next system call reports it.
     init(events: UInt32) {
         var result: Readiness = []
         let failure = EPOLLERR.rawValue | EPOLLHUP.rawValue
@@ -29,11 +29,11 @@ public struct Readiness: OptionSet, Hashable, Sendable {
     }
 }
 
-/// A descriptor that an event loop watches. It belongs to the loop's thread.
+/// The registration of a descriptor with an event loop. It may be used only on the loop's thread.
 public final class Watch {
     private let loop: EventLoop
     let descriptor: CInt
-    /// Tells this watch from others of the same descriptor number.
+    /// Distinguishes this watch from earlier ones with the same descriptor number.
     let number: UInt32
     let handler: (Readiness) -> Void
     private var isCancelled = false
@@ -46,7 +46,7 @@ public final class Watch {
         self.handler = handler
     }
 
-    /// What is waited for. A descriptor that is ready for something that nobody does keeps the loop busy: ask only for what is wanted.
+    /// The events to wait for. Request only what the handler will act on: an ignored ready descriptor makes the loop spin.
     public var interest: Readiness {
         didSet {
             guard interest != oldValue, !isCancelled else { return }
@@ -55,10 +55,11 @@ public final class Watch {
         }
     }
 
-    /// Leaves what is readable to another thread, or takes that back. From any thread, while the loop does not touch this watch.
+    /// Suspends or resumes read events while another thread reads the socket. Callable from any thread while the loop does not use this
+    /// watch.
     package func setLent(_ isLent: Bool) { loop.change(self, to: isLent ? interest.subtracting(.readable) : interest) }
 
-    /// The handler is not called any more; the descriptor may be closed.
+    /// Stops calling the handler. The descriptor may then be closed.
     public func cancel() {
         guard !isCancelled else { return }
         isCancelled = true

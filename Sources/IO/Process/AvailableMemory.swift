@@ -1,10 +1,10 @@
 import CLinux
 import Glibc
 
-/// How much memory this process may use, and what says so: the machine, a control group that it is in, or a limit of its own.
+/// The memory limit of this process and its source: physical memory, a control group or a resource limit.
 public struct AvailableMemory: Hashable, Sendable {
     public var bytes: Int
-    /// For people: `the control group /system.slice/patina.service`.
+    /// For messages, such as `the control group /system.slice/patina.service`.
     public var source: String
 
     public init(bytes: Int, source: String) {
@@ -12,7 +12,7 @@ public struct AvailableMemory: Hashable, Sendable {
         self.source = source
     }
 
-    /// The smallest limit that there is at this moment.
+    /// Returns the smallest limit that currently applies.
     public static func find() -> AvailableMemory {
         let machine = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
         var limits = [AvailableMemory(bytes: machine > 0 ? machine : .max, source: "the machine")]
@@ -25,9 +25,9 @@ public struct AvailableMemory: Hashable, Sendable {
         return limits.min { $0.bytes < $1.bytes } ?? limits[0]
     }
 
-    /// Makes this process thrifty where there is less than 1 GiB: all threads share two pools of memory, and what one has freed others can
-    /// take, or the system, where it was large or memory gets scarce (`FreedMemory`). Where there is more, it becomes cheaper
-    /// to free on one thread what another has taken, as requests do. To be called once, before most threads are started.
+    /// Tunes malloc for this limit. Below 1 GiB, all threads share two arenas, and freed memory returns to the system if the block was
+    /// large or memory is scarce (`FreedMemory`). With more memory, it makes freeing on another thread cheaper, which requests do often.
+    /// Call it once, before most threads start.
     public func economise() {
         let isLittle = bytes < 1 << 30
         if isLittle || Self.isAddressSpaceScarce { patina_bound_memory_pools(2, 1 << 20) }
@@ -35,16 +35,16 @@ public struct AvailableMemory: Hashable, Sendable {
         FreedMemory.lookAfter(available: bytes)
     }
 
-    /// Each pool of memory reserves 64 MiB of addresses, used or not. With a pool for each thread, they would take most of what a
-    /// `ulimit -v` of a few GiB allows, and an allocation within its budget would fail.
+    /// Each malloc arena reserves 64 MiB of address space. One arena per thread would use up most of a `ulimit -v` of a few GiB, and
+    /// allocations within the budget would fail.
     private static var isAddressSpaceScarce: Bool {
         var limit = rlimit()
         return getrlimit(__rlimit_resource_t(RLIMIT_AS.rawValue), &limit) == 0 && limit.rlim_cur <= 4 << 30
     }
 
-    /// The limits of the control groups that this process is in, and of all above them, as far as they are to be seen here.
+    /// The limits of this process's control groups and of their visible ancestors.
     ///
-    /// - Parameter text: the content of a file; nil when there is none.
+    /// - Parameter text: returns the content of a file, or nil if it does not exist.
     static func controlGroups(_ text: (String) -> String?) -> [AvailableMemory] {
         let groups = (text("/proc/self/cgroup") ?? "").split(separator: "\n").map { line in
             line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
@@ -60,7 +60,7 @@ public struct AvailableMemory: Hashable, Sendable {
                 group.count == 3 && (isFirstVersion ? group[1].split(separator: ",").contains("memory") : group[0] == "0")
             }
             guard let own else { continue }
-            // Within a container the mount may begin at the container's own group, by whatever path the host knows that.
+            // In a container the mount may be rooted at the container's own group, under the host's path for it.
             var path = String(own[2])
             let root = words[3]
             if root != "/", path.hasPrefix(root) { path = String(path.dropFirst(root.count)) }
@@ -71,12 +71,12 @@ public struct AvailableMemory: Hashable, Sendable {
                 let names = isFirstVersion ? ["memory.limit_in_bytes"] : ["memory.max", "memory.high"]
                 var found = names.compactMap { name in text("\(directory)/\(name)").flatMap { Int($0.prefix { !$0.isWhitespace }) } }
                 if isFirstVersion, let statistics = text("\(directory)/memory.stat") {
-                    // Of the groups above, too, that cannot be seen from here.
+                    // This includes ancestors that are not visible from here.
                     for line in statistics.split(separator: "\n") where line.hasPrefix("hierarchical_memory_limit ") {
                         if let limit = Int(line.drop { $0 != " " }.dropFirst()) { found.append(limit) }
                     }
                 }
-                // The first version says "none" by a number that no machine has.
+                // cgroup v1 expresses "no limit" as a huge number.
                 if let limit = found.min(), limit > 0, limit < 1 << 60 {
                     limits.append(AvailableMemory(bytes: limit, source: "the control group \(path.isEmpty ? "/" : path)"))
                 }

@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// A running child process. Its output is appended to a file, and its standard input is a pipe that ends with us, so that a child that
-/// watches its input never outlives its parent, however the parent ends.
+/// A running child process whose output is appended to a file. Its standard input is a pipe that closes when this process exits, so a child
+/// that watches its input never outlives its parent.
 package final class ChildProcess: Sendable {
     /// How a process ended.
     package enum Ending: Sendable, Equatable, CustomStringConvertible {
@@ -13,35 +13,35 @@ package final class ChildProcess: Sendable {
         package var description: String {
             switch self {
             case .exited(let code): "exited with code \(code)"
-            case .killed(let signal): "was ended by signal \(signal)"
+            case .killed(let signal): "was killed by signal \(signal)"
             }
         }
 
-        /// What `waitpid` says of a process that has ended.
+        /// Decodes a `waitpid` status.
         fileprivate init(status: CInt) {
             let signal = status & 0x7F
             self = signal == 0 ? .exited(status >> 8 & 0xFF) : .killed(signal: signal)
         }
     }
 
-    /// Why it was not started, as a sentence.
+    /// Why the process could not be started.
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
     }
 
     package let identifier: Int32
-    /// The pipe's end that is ours.
+    /// The write end of the child's standard input.
     private let input: CInt
-    /// Held while a signal is sent, and while the system lets go of the process: its number may be another's then.
+    /// Locked while a signal is sent and while the child is reaped, because its PID may be reused afterwards.
     private let isGone = Mutex(false)
     private let ended = OneShot<Ending>()
 
     /// Starts the executable.
     /// - Parameters:
-    ///   - environment: put over that of this process.
-    ///   - inherits: false: it gets no variables but `environment`.
+    ///   - environment: overrides the variables of this process.
+    ///   - inherits: if false, the child gets only `environment`.
     ///   - output: the file that standard output and standard error are appended to.
-    ///   - ended: called once, from any thread, when the process has ended.
+    ///   - ended: called once, from any thread, when the process has exited.
     package init(
         executable: String, arguments: [String], environment: [String: String] = [:], inherits: Bool = true, output: String,
         ended: @escaping @Sendable (Ending) -> Void
@@ -72,26 +72,26 @@ package final class ChildProcess: Sendable {
 
     package var hasEnded: Bool { ended.current != nil }
 
-    /// Sends a signal; nothing happens when the process has ended.
+    /// Sends a signal. Does nothing if the process has exited.
     package func signal(_ number: Int32) {
         isGone.withLock { isGone in
             if !isGone { Glibc.kill(identifier, number) }
         }
     }
 
-    /// Ends it at once.
+    /// Sends SIGKILL.
     package func kill() { signal(SIGKILL) }
 
-    /// Waits for the end of the process, also in a cancelled task.
+    /// Waits for the process to exit, even in a cancelled task.
     package func waitUntilEnded() async -> Ending {
         let ending = await Task { [ended] in await ended.wait() }.value
-        guard let ending else { preconditionFailure("a task that nobody cancels waits until there is something") }
+        guard let ending else { preconditionFailure("an uncancelled task must wait until the process exits") }
         return ending
     }
 
     private func reap() -> Ending {
         var information = siginfo_t()
-        // Leaves the process as it is, so that its number stays its own.
+        // WNOWAIT leaves the zombie in place, so that its PID is not reused yet.
         while waitid(P_PID, id_t(identifier), &information, WEXITED | CInt(WNOWAIT)) != 0, errno == EINTR {}
         return isGone.withLock { isGone in
             var status: CInt = 0

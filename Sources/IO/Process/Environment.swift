@@ -1,8 +1,8 @@
 import Glibc
 
-/// What a process is told when it starts.
+/// The environment of this process: variables, working directory, host name and executable.
 public enum Environment {
-    /// The variables. Read it once at the start: it copies all of them.
+    /// The environment variables. Each access copies all of them, so read this once at startup.
     public static var variables: [String: String] {
         var result: [String: String] = [:]
         var next = environ
@@ -14,11 +14,11 @@ public enum Environment {
         return result
     }
 
-    /// The token for agents that the command line calls.
+    /// Holds the API token that the command line sends to an agent.
     public static let tokenVariable = "PATINA_API_TOKEN"
 
-    /// Whether a variable holds a token of this program's, such as `API__AUTHORIZATION__BEARER_TOKEN`. What it runs does not need it, and
-    /// may print it.
+    /// Whether a variable holds one of Patina's tokens, such as `API__AUTHORIZATION__BEARER_TOKEN`. Child processes do not need it and
+    /// might print it.
     public static func isSecret(_ variable: String) -> Bool {
         let name = variable.lowercased()
         guard ["api__", "consul__", "telemetry__"].contains(where: name.hasPrefix) else { return name == tokenVariable.lowercased() }
@@ -34,14 +34,14 @@ public enum Environment {
         "SYSTEMD_EXEC_PID", "MEMORY_PRESSURE_WATCH", "MEMORY_PRESSURE_WRITE",
     ]
 
-    /// An absolute path, or `.` when the directory is gone.
+    /// An absolute path, or `.` if the directory was deleted.
     public static var workingDirectory: String {
         guard let path = getcwd(nil, 0) else { return "." }
         defer { free(path) }
         return String(cString: path)
     }
 
-    /// The name that the system gives this machine; nil when it has none.
+    /// The machine's host name; nil if it has none.
     public static var hostName: String? {
         // Linux allows 64 bytes.
         var name = [CChar](repeating: 0, count: 256)
@@ -50,8 +50,8 @@ public enum Environment {
         return text.isEmpty ? nil : text
     }
 
-    /// Names that the machine's own list leads to loopback (hosts(5)): on Debian its name with the domain, which `hostName` lacks. Long
-    /// lists are of something else, and passed over.
+    /// The names that /etc/hosts maps to loopback. On Debian these include the fully qualified name, which `hostName` lacks. A very large
+    /// file, such as a block list, is ignored.
     public static var loopbackNames: [String] {
         guard let bytes = try? Files.read("/etc/hosts", limit: 64 * 1_024) else { return [] }
         var names: [String] = []

@@ -1,24 +1,24 @@
 import CLinux
 import Glibc
 
-/// Gives the system back what this process has freed, once it has half of the memory that it may use.
+/// Returns freed heap memory to the system once the process holds half of its memory limit.
 ///
-/// The C library keeps small pieces for later and takes large ones from the system. So a process holds the most that it ever had in small
-/// pieces, and its large ones on top: more than it ever uses at once, and in time more than a small container has.
+/// glibc keeps small freed blocks for reuse and maps large ones separately. A process therefore holds its peak of small blocks plus its
+/// current large ones. That is more than it ever uses at once, and eventually more than a small container allows.
 package struct FreedMemory {
-    /// Bytes that the process may hold without giving any back.
+    /// Below this many bytes nothing is trimmed.
     private let harmless: Int
-    /// Bytes by which it grows before it gives back again: that takes milliseconds, in which no thread gets memory.
+    /// The growth in bytes between two trims. A trim takes milliseconds and blocks all allocation.
     private let step: Int
-    /// The least that it has held since it gave back.
+    /// The lowest usage since the last trim.
     private var least = 0
 
     init(available: Int) { (harmless, step) = (available / 2, available / 32) }
 
-    /// Gives back when that is due.
+    /// Trims if a trim is due.
     ///
-    /// - Parameter held: bytes that the process holds at this moment.
-    /// - Returns: whether it holds so much that the next look is urgent.
+    /// - Parameter held: returns the bytes that the process currently holds.
+    /// - Returns: whether usage is high enough that the next check is urgent.
     mutating func look(held: () -> Int, giveBack: () -> Void) -> Bool {
         let bytes = held()
         least = min(least, bytes)
@@ -30,11 +30,11 @@ package struct FreedMemory {
         return true
     }
 
-    /// Looks from now on, on a thread of its own: every second, and every 20 ms while it is urgent. Not where /proc is missing.
+    /// Starts a thread that checks every second, or every 20 ms while usage is high. Does nothing without /proc.
     ///
-    /// - Parameter available: bytes.
+    /// - Parameter available: the memory limit in bytes.
     package static func lookAfter(available: Int) {
-        // Stays open, because whoever lacks memory may lack descriptors too.
+        // Kept open, because a process that is short of memory may be short of descriptors too.
         let file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return }
         startThread(named: "patina-memory") {
@@ -43,7 +43,7 @@ package struct FreedMemory {
         }
     }
 
-    /// Bytes in memory that are of no file, as a process's `statm` says: its second number less its third, in pages.
+    /// Anonymous resident bytes: the second field of `statm` minus the third, which are in pages.
     static func held(by file: Int32) -> Int {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 128) { text in
             let count = max(0, pread(file, text.baseAddress, text.count, 0))

@@ -1,15 +1,15 @@
 import Glibc
 
-/// What a process has from whoever started it and cannot work with.
+/// Resets the signal mask and standard descriptors that this process inherited from its parent.
 public enum Inheritance {
-    /// Lets every signal through, and has something in the place of standard input, output and error where they are closed: the next file
-    /// or connection would get their number, and what is written to standard error. To be called at the start.
+    /// Unblocks all signals, and opens /dev/null for any standard descriptor that is closed. Otherwise the next file or socket would get
+    /// that number and receive the output meant for standard error. Call it at startup.
     public static func settle() {
         var none = sigset_t()
         sigemptyset(&none)
         sigprocmask(SIG_SETMASK, &none, nil)
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
-            // The system gives the lowest free number.
+            // `open` returns the lowest free descriptor.
             _ = open("/dev/null", descriptor == STDIN_FILENO ? O_RDONLY : O_WRONLY)
         }
     }

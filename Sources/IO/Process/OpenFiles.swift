@@ -2,20 +2,20 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// How many files and connections this process may have open at once.
+/// The limit on this process's open file descriptors (`RLIMIT_NOFILE`).
 public enum OpenFiles {
-    /// The limit that this process was started with, once it has another one.
+    /// The limit at startup, once it has been raised.
     private static let former = Atomic<Int>(0)
 
-    /// The present limit.
+    /// The current soft limit.
     public static var limit: Int {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 1_024 }
         return Int(clamping: limit.rlim_cur)
     }
 
-    /// Takes as many as the system allows. The usual limit, 1,024, is there for programs that call `select()`, which none of ours does;
-    /// those that we start get it back.
+    /// Raises the soft limit to the hard limit. The usual 1,024 protects programs that call `select()`. Patina never does, but its child
+    /// processes may, so they get the original limit.
     ///
     /// - Returns: the new limit.
     @discardableResult
@@ -30,11 +30,11 @@ public enum OpenFiles {
         return self.limit
     }
 
-    /// Descriptors that connections of clients do not take: files, operators, and reading connections to the database with their sorts need
-    /// them. Half of all where there are few.
+    /// Descriptors that client connections may not use. They are reserved for files, the admin socket, and database readers with their
+    /// temporary files. With a low limit this is half of all descriptors.
     public static var spared: Int { min(256, limit / 2) }
 
-    /// What a child has to be given; nil: it inherits the right one.
+    /// The limit to set in a child process; nil if the inherited one is right.
     static var limitOfChildren: rlim_t? {
         let before = former.load(ordering: .relaxed)
         return before > 0 ? rlim_t(before) : nil

@@ -2,23 +2,24 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// Processes whose parents have ended. The system gives them to process 1, which has to take note of their ends: else each keeps its number
-/// for ever, and a container that may have few of them can start no program any more.
+/// Reaps orphaned processes when the agent runs as PID 1, as in a container. Otherwise each zombie would keep its PID, and a container with
+/// a PID limit could eventually start no process.
 package enum Orphans {
-    /// Taken note of at once.
+    /// The maximum number reaped in one pass.
     private static let limit = 1_000
 
     private struct Known: Sendable {
-        /// Started by `spawnProcess`, and waited for by whoever did.
+        /// Children of `spawnProcess`, which their callers reap.
         var children: Set<pid_t> = []
-        /// Children whose numbers are not known yet.
+        /// Children whose PIDs are not known yet.
         var starting = 0
     }
     private static let known = Mutex(Known())
 
-    /// Starts a child, which nobody takes for an orphan. Others may start theirs meanwhile: a program on a mount that hangs takes for ever.
+    /// Starts a child and records it, so that it is not reaped as an orphan. The lock is not held meanwhile, because starting a program
+    /// from a hung mount may block indefinitely.
     ///
-    /// - Parameter start: gives its number; nil when there is none.
+    /// - Parameter start: stores the child's PID, or leaves it 0 on failure.
     static func start<Result: ~Copyable>(_ start: (inout pid_t) -> Result) -> Result {
         known.withLock { $0.starting += 1 }
         var process: pid_t = 0
@@ -30,10 +31,10 @@ package enum Orphans {
         return result
     }
 
-    /// Somebody has taken note of the end of a child.
+    /// Records that a child was reaped by its owner.
     package static func forget(_ child: pid_t) { known.withLock { _ = $0.children.remove(child) } }
 
-    /// From now on takes note of the ends of orphans, if this is process 1.
+    /// Starts the reaper thread if this process is PID 1.
     package static func lookAfter() {
         guard getpid() == 1 else { return }
         startThread(named: "patina-orphans") {
@@ -44,7 +45,7 @@ package enum Orphans {
         }
     }
 
-    /// - Returns: how many have ended since.
+    /// - Returns: the number of orphans reaped.
     @discardableResult
     package static func reap() -> Int {
         var count = 0
@@ -54,12 +55,12 @@ package enum Orphans {
 
     private static func reapOne() -> Bool {
         known.withLock { known in
-            // Whoever has ended may be one of these.
+            // An exited process might be a child whose PID is not recorded yet.
             guard known.starting == 0 else { return false }
             var information = siginfo_t()
             guard waitid(P_ALL, 0, &information, WEXITED | CInt(WNOHANG) | CInt(WNOWAIT)) == 0 else { return false }
             let process = information._sifields._sigchld.si_pid
-            // Behind one of our own there may be others: the next time.
+            // One of our own children may hide orphans from `waitid`. The next pass finds them.
             guard process > 0, !known.children.contains(process) else { return false }
             return waitpid(process, nil, WNOHANG) == process
         }

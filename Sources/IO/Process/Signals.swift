@@ -3,11 +3,11 @@ import Glibc
 import PatinaProtocol
 import Synchronization
 
-/// Tells an event loop of signals that the process gets, in place of what the system would do.
+/// Delivers signals to a handler on an event loop, replacing their default action.
 ///
-/// A process has one handler a signal: the latest watch counts.
+/// A process has one handler per signal, so the most recent watch wins.
 public final class SignalWatch {
-    /// Where handlers write the numbers of signals; they may call next to nothing else.
+    /// The self-pipe to which the signal handler writes signal numbers. Little else is async-signal-safe.
     private static let pipe = Atomic<CInt>(-1)
 
     private let ends: (read: CInt, write: CInt)
@@ -38,7 +38,7 @@ public final class SignalWatch {
         }
     }
 
-    /// The system does again what it does with these signals. On the loop.
+    /// Restores the default action of the signals. Call it on the loop.
     public func cancel() {
         guard let watch else { return }
         self.watch = nil

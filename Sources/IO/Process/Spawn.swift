@@ -2,21 +2,21 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// Starts a program in a process group of its own, with no signal blocked or ignored: a terminal's Ctrl-C is for the parent, which ends
-/// its children in good order. It may open as many files as this process could when it started (`OpenFiles`).
+/// Starts a program in its own process group, with no signal blocked or ignored. Ctrl-C then reaches only the parent, which stops its
+/// children in order. The child gets the open-file limit that this process started with (`OpenFiles`).
 ///
 /// - Parameters:
-///   - executable: a path, or a name that is looked for in `PATH`.
-///   - environment: all of the child's variables, but for those with secrets of this program's (`Environment.isSecret`) and those
-///     that systemd addresses to this process (`Environment.isForMainProcess`).
-///   - keepsSecrets: the child is this program again, and gets them as well.
-///   - input: what its standard input is; nil: ours.
-///   - output: where its standard output and error go; nil: where ours do.
+///   - executable: a path, or a name to look up in `PATH`.
+///   - environment: the child's variables. Patina's secrets (`Environment.isSecret`) and systemd's variables for the main process
+/// (`Environment.isForMainProcess`) are removed.
+///   - keepsSecrets: passes the secrets on, for a child that is Patina itself.
+///   - input: the child's standard input; nil to inherit.
+///   - output: the child's standard output and error; nil to inherit.
 package func spawnProcess(
     _ executable: String, _ arguments: [String], environment: [String: String], keepsSecrets: Bool = false, input: CInt? = nil,
     output: CInt? = nil
 ) throws(SystemError) -> pid_t {
-    // A process that ignores it, as it may have been told by its parent, is not told how its children end (wait(2)).
+    // If SIGCHLD is ignored, which can be inherited, the exit status of children is lost (wait(2)).
     signal(SIGCHLD, SIG_DFL)
     var words = ([executable] + arguments).map { strdup($0) } + [nil]
     let environment = environment.filter { (keepsSecrets || !Environment.isSecret($0.key)) && !Environment.isForMainProcess($0.key) }
@@ -24,7 +24,7 @@ package func spawnProcess(
     defer { for text in words + variables { free(text) } }
     var identifier: pid_t = 0
     let files = OpenFiles.limitOfChildren ?? 0
-    // A child has the priority of the thread that starts it, and is to have that of this process. 0 is the calling thread.
+    // A child inherits the priority of the spawning thread, but should get the process's. 0 means the calling thread.
     let threads = __priority_which_t(PRIO_PROCESS.rawValue)
     let priority = getpriority(threads, 0)
     _ = setpriority(threads, 0, getpriority(threads, id_t(getpid())))
@@ -38,19 +38,19 @@ package func spawnProcess(
     return identifier
 }
 
-/// How a child ended.
+/// How a child process exited.
 package struct ProcessEnding: Sendable {
-    /// What `waitpid` says; nil when the system does not tell.
+    /// The `waitpid` status; nil if it is unavailable.
     package let status: CInt?
-    /// Its time was over.
+    /// The child was killed because it timed out.
     package let wasKilled: Bool
 }
 
-/// Waits for a child that `spawnProcess` started, and ends it with all that it started when it takes too long. Blocks.
+/// Blocks until a child of `spawnProcess` exits, and kills its process group after `limit`.
 ///
 /// - Parameters:
-///   - output: what the child writes into; nil: nobody reads that here.
-///   - meanwhile: called again and again until then, and as soon as there is something to read.
+///   - output: the read end of the child's output pipe, if the caller reads it.
+///   - meanwhile: called repeatedly while waiting, and as soon as there is output to read.
 package func waitForProcess(
     _ process: pid_t, atMost limit: Duration, output: CInt? = nil, meanwhile: () -> Void = {}
 ) -> ProcessEnding {
@@ -70,7 +70,7 @@ package func waitForProcess(
         }
         meanwhile()
         if let output, isOpen {
-            // A pipe holds little, and the child waits while it is full.
+            // Wake up for output: the child blocks while its pipe is full.
             var wanted = pollfd(fd: output, events: Int16(POLLIN), revents: 0)
             let isReady = poll(&wanted, 1, CInt(max(1, pause / 1_000))) > 0
             isOpen = !isReady || CInt(wanted.revents) & POLLIN != 0

@@ -2,20 +2,20 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// Accepts the connections of a listening socket, on an event loop, to whose thread it belongs.
+/// Accepts connections from a listening socket on an event loop. It may be used only on the loop's thread.
 ///
-/// Connections leave some descriptors to everything else: files, operators, and the library under Swift's tasks, which ends the process
-/// when it cannot open a file of `/proc`. A process that has none left at all cannot even take a connection to close it: then the loop
-/// would be told of it for ever. So one descriptor is kept in reserve for turning connections away, and accepting rests for a moment.
+/// Connections must leave some descriptors for files, the admin socket and the Swift concurrency runtime, which aborts if it cannot open a
+/// file in `/proc`. With no descriptor left, the process could not even accept a connection to close it, and the loop would spin. The
+/// acceptor therefore reserves one descriptor for rejecting connections, and pauses briefly when it runs out.
 public final class Acceptor {
-    /// Connections that are taken in one go; other descriptors of the loop get their turn in between.
+    /// Connections accepted per event, so that the loop's other descriptors are not starved.
     private static let batch = 64
-    /// Connections that one new one may displace: another thread that opens a file meanwhile gets the number that has become free.
+    /// How many connections a new one may evict. More than one, because another thread may take the freed descriptor first.
     private static let displaced = 16
-    /// How long accepting rests when descriptors or memory are short.
+    /// How long accepting pauses when descriptors or memory run out.
     private static let rest = Duration.milliseconds(100)
 
-    /// Asked when a connection finds no room: closes another one, and says whether it did.
+    /// Called when no descriptor is available for a new connection. It closes another connection and returns whether it did.
     public var makeRoom: () -> Bool = { false }
 
     private let loop: EventLoop
@@ -25,13 +25,13 @@ public final class Acceptor {
     private var watch: Watch?
     private var pause: Deadline?
     private var reserve: CInt
-    /// The system gives the lowest free number, so one from here on says that few are left.
+    /// The kernel assigns the lowest free descriptor, so a number this high means that few are left.
     var ceiling: CInt
 
     /// - Parameters:
-    ///   - descriptor: a listening, non-blocking socket; closed by `stop()`.
-    ///   - connected: given each connection, non-blocking; the receiver closes it.
-    ///   - troubled: told each time that connections had to be turned away, or wait: up to ten times a second while that lasts.
+    ///   - descriptor: a listening, non-blocking socket. `stop()` closes it.
+    ///   - connected: receives each new non-blocking connection, and must close it.
+    ///   - overloaded: called whenever connections are rejected or delayed, up to ten times a second.
     public init(
         _ descriptor: CInt, on loop: EventLoop, connected: @escaping (CInt) -> Void, troubled: @escaping (SystemError) -> Void
     ) throws(SystemError) {
@@ -41,12 +41,12 @@ public final class Acceptor {
         self.connected = connected
         self.troubled = troubled
         reserve = Self.takeReserve()
-        // An idle agent holds more than 40, which under a very low limit is all that is not spared.
+        // An idle agent uses more than 40 descriptors, which under a very low limit is all that is not reserved.
         ceiling = CInt(clamping: max(OpenFiles.limit - OpenFiles.spared, min(64, OpenFiles.limit - 8)))
         watch = try loop.watch(descriptor, for: .readable) { [self] _ in accept() }
     }
 
-    /// Listens no longer. Connections that nobody accepted are refused by the system. Does nothing the second time.
+    /// Stops listening. The kernel refuses connections that are still queued. Idempotent.
     public func stop() {
         loop.preconditionCurrent()
         guard let watch else { return }
@@ -79,13 +79,13 @@ public final class Acceptor {
                 turnAway()
                 return wait(error)
             case ENOBUFS, ENOMEM: return wait(error)
-            // The client was gone before we got to it, or a signal came.
+            // The client disconnected before the accept, or a signal interrupted it.
             default: continue
             }
         }
     }
 
-    /// The same connection under the lowest number that is free.
+    /// Moves a connection to the lowest free descriptor.
     private static func lowered(_ connection: CInt) -> CInt {
         let copy = fcntl(connection, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { return connection }
@@ -93,7 +93,7 @@ public final class Acceptor {
         return copy
     }
 
-    /// Tells the next client at once, instead of letting it wait for nothing.
+    /// Accepts and closes one connection, so that its client fails fast instead of waiting.
     private func turnAway() {
         guard reserve >= 0 else { return }
         close(reserve)

@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// Asks the system's resolver for names.
+/// Resolves host names with `getaddrinfo`.
 public enum HostLookup {
     public struct Failure: Error, Hashable, Sendable { public let reason: String }
 
-    /// The addresses of a host, at least one, in the order in which they are to be tried. Blocks for as long as the resolver takes.
+    /// Returns at least one address of a host, in the order in which to try them. Blocks until the resolver returns.
     ///
-    /// - Parameter port: of the addresses.
+    /// - Parameter port: the port to put in the addresses.
     public static func addresses(of host: String, port: UInt16) throws(Failure) -> [Address] {
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC
@@ -26,7 +26,7 @@ public enum HostLookup {
             }
             next = info.ai_next
         }
-        guard !found.isEmpty else { throw Failure(reason: "it has no address") }
+        guard !found.isEmpty else { throw Failure(reason: "the name has no address") }
         return found
     }
 }

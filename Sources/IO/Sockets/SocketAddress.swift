@@ -1,10 +1,10 @@
 import Glibc
 import PatinaProtocol
 
-/// An address as the system's calls take it (`sockaddr`), at a place in memory that does not move.
+/// A `sockaddr` at a stable memory address, for system calls.
 public final class SocketAddress {
     public let pointer: UnsafeMutablePointer<sockaddr>
-    /// Bytes behind `pointer` that count.
+    /// The length of the structure in bytes.
     public let count: socklen_t
     private let memory: UnsafeMutableRawPointer
 
@@ -17,7 +17,7 @@ public final class SocketAddress {
 
     deinit { memory.deallocate() }
 
-    /// - Parameter family: of the socket that will use it. Nil when that cannot reach `address`: IPv6 from an IPv4 socket.
+    /// - Parameter family: the socket's family. Returns nil for an IPv6 address and an IPv4 socket.
     public convenience init?(_ address: Address, family: CInt) {
         if family == AF_INET {
             guard let ipv4 = address.ipv4 else { return nil }
@@ -48,7 +48,7 @@ public final class SocketAddress {
         self.init(value)
     }
 
-    /// Bytes of a Unix socket's path at most.
+    /// The maximum length of a Unix socket's path in bytes.
     public static let unixPathLimit = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
 }
 
@@ -56,7 +56,7 @@ extension Address {
     /// The family of a socket that can reach this address.
     public var socketFamily: CInt { ipv4 != nil ? AF_INET : AF_INET6 }
 
-    /// What the system wrote at `raw`; nil for other families than IP.
+    /// Reads the `sockaddr` at `raw`; nil unless it is IPv4 or IPv6.
     public init?(_ raw: UnsafeRawPointer) {
         switch CInt(raw.loadUnaligned(as: sa_family_t.self)) {
         case AF_INET:
@@ -73,6 +73,6 @@ extension Address {
         }
     }
 
-    /// True for what only programs on the same host reach.
+    /// True for 127.0.0.0/8 and ::1.
     public var isLoopback: Bool { ipv4.map { $0 >> 24 == 127 } ?? (high == 0 && low == 1) }
 }

@@ -2,20 +2,20 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// Makes stream sockets. All are closed in child processes.
+/// Creates and configures TCP and Unix stream sockets. All are close-on-exec.
 public enum Sockets {
-    /// Connections that the system keeps until they are accepted.
+    /// The length of the kernel's accept queue.
     public static let backlog: CInt = 1_024
 
-    /// A non-blocking TCP socket that listens.
+    /// Returns a non-blocking, listening TCP socket.
     ///
-    /// - Parameter address: port 0 lets the system choose; see `localAddress`. An IPv6 wildcard takes IPv4 connections as well.
+    /// - Parameter address: port 0 lets the kernel choose; see `localAddress`. An IPv6 wildcard also accepts IPv4 connections.
     public static func listen(on address: Address) throws(SystemError) -> CInt {
         let descriptor = try make(address.socketFamily, SOCK_NONBLOCK)
         return try closing(descriptor) { () throws(SystemError) in
-            // A port whose last connections still linger can be had again at once.
+            // Allows binding while earlier connections are in TIME_WAIT.
             set(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
-            // Connections inherit it.
+            // Accepted connections inherit this.
             noticeLoss(descriptor)
             if address.socketFamily == AF_INET6 { set(descriptor, CInt(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
             guard let target = SocketAddress(address, family: address.socketFamily), bind(descriptor, target.pointer, target.count) == 0,
@@ -25,13 +25,12 @@ public enum Sockets {
         }
     }
 
-    /// A non-blocking Unix socket that listens, whose file has `mode`, and never more than that. There must be no such file.
+    /// Returns a non-blocking, listening Unix socket. Its file must not exist, and is never more permissive than `mode`.
     public static func listen(onUnix path: String, mode: mode_t = 0o600) throws(SystemError) -> CInt {
         guard let target = SocketAddress(unixPath: path) else { throw SystemError("listen on \(path)", code: ENAMETOOLONG) }
         let descriptor = try make(AF_UNIX, SOCK_NONBLOCK)
         return try closing(descriptor) { () throws(SystemError) in
-            // Linux gives the file the mode of the socket (unix(7)), which is set before there is a file, less what the process's mask
-            // takes away.
+            // Linux creates the file with the socket's mode minus the umask (unix(7)), so the mode is set before and after `bind`.
             guard fchmod(descriptor, mode) == 0, bind(descriptor, target.pointer, target.count) == 0, chmod(path, mode) == 0,
                 Glibc.listen(descriptor, backlog) == 0
             else { throw SystemError("listen on \(path)") }
@@ -39,9 +38,9 @@ public enum Sockets {
         }
     }
 
-    /// A connected TCP socket that blocks.
+    /// Returns a connected, blocking TCP socket.
     ///
-    /// - Parameter timeout: of connecting, and from then on of each `send` and `recv`, which fail with EAGAIN; nil: none.
+    /// - Parameter timeout: applies to connecting, and then to each `send` and `recv`, which fail with EAGAIN. Nil means no timeout.
     public static func connect(to address: Address, timeout: Duration? = nil) throws(SystemError) -> CInt {
         let descriptor = try make(address.socketFamily, nil)
         return try closing(descriptor) { () throws(SystemError) in
@@ -51,7 +50,7 @@ public enum Sockets {
         }
     }
 
-    /// A TCP socket that is being connected: writable once that is done or has failed, which `connectionError` tells.
+    /// Starts a non-blocking TCP connect. The socket becomes writable when it succeeds or fails; see `connectionError`.
     public static func startConnecting(to address: Address) throws(SystemError) -> CInt {
         let descriptor = try make(address.socketFamily, SOCK_NONBLOCK)
         return try closing(descriptor) { () throws(SystemError) in
@@ -60,7 +59,7 @@ public enum Sockets {
         }
     }
 
-    /// False when it is not connected yet.
+    /// Returns false if the connection is still in progress.
     private static func connect(_ descriptor: CInt, to address: Address) throws(SystemError) -> Bool {
         sendAtOnce(descriptor)
         noticeLoss(descriptor)
@@ -70,7 +69,7 @@ public enum Sockets {
         return false
     }
 
-    /// How long `send` and `recv` of a blocking socket may take before they fail with EAGAIN; nil: for ever.
+    /// Sets how long `send` and `recv` on a blocking socket may take before they fail with EAGAIN. Nil means no timeout.
     public static func setTimeout(_ descriptor: CInt, _ timeout: Duration?) {
         let microseconds = max(timeout == nil ? 0 : 1, (timeout ?? .zero).nanoseconds / 1_000)
         var time = timeval(tv_sec: Int(microseconds / 1_000_000), tv_usec: Int(microseconds % 1_000_000))
@@ -79,9 +78,9 @@ public enum Sockets {
         }
     }
 
-    /// A connected Unix socket that blocks.
+    /// Returns a connected, blocking Unix socket.
     ///
-    /// - Parameter timeout: as for `connect(to:timeout:)`. A server that stands still has a full queue, for which the system waits.
+    /// - Parameter timeout: as for `connect(to:timeout:)`. The connect blocks while a stalled server's accept queue is full.
     public static func connect(toUnix path: String, timeout: Duration? = nil) throws(SystemError) -> CInt {
         let descriptor = try make(AF_UNIX, nil)
         return try closing(descriptor) { () throws(SystemError) in
@@ -93,9 +92,9 @@ public enum Sockets {
         }
     }
 
-    /// A connected Unix socket that never waits.
+    /// Returns a connected, non-blocking Unix socket.
     ///
-    /// - Throws: EAGAIN when the server's queue is full: it has to be tried again.
+    /// - Throws: EAGAIN if the server's accept queue is full. The caller should retry.
     public static func connectAtOnce(toUnix path: String) throws(SystemError) -> CInt {
         let descriptor = try make(AF_UNIX, SOCK_NONBLOCK)
         return try closing(descriptor) { () throws(SystemError) in
@@ -109,7 +108,7 @@ public enum Sockets {
         guard Glibc.connect(descriptor, target.pointer, target.count) == 0 else { throw SystemError("connect to \(path)") }
     }
 
-    /// Why a socket that was being connected is not; nil when it is.
+    /// The error of a non-blocking connect; nil if it succeeded.
     public static func connectionError(of descriptor: CInt) -> SystemError? {
         var code: CInt = 0
         var count = socklen_t(MemoryLayout<CInt>.size)
@@ -131,7 +130,7 @@ public enum Sockets {
         return address
     }
 
-    /// The address from which this machine would send to another one; nil when there is no way there. Nothing is sent.
+    /// The local address that the kernel would use to reach `destination`; nil if there is no route. Nothing is sent.
     public static func source(towards destination: Address) -> Address? {
         let descriptor = socket(destination.socketFamily, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return nil }
@@ -142,14 +141,14 @@ public enum Sockets {
         return try? localAddress(of: descriptor)
     }
 
-    /// From now on no call for this socket waits.
+    /// Sets `O_NONBLOCK`.
     public static func neverWait(_ descriptor: CInt) { _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | O_NONBLOCK) }
 
-    /// Small writes leave at once instead of waiting for the answer to the last one.
+    /// Sets `TCP_NODELAY`, so that small writes do not wait for an acknowledgement.
     public static func sendAtOnce(_ descriptor: CInt) { set(descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
 
-    /// Asks a peer that is silent for 30 seconds whether it is there, and counts the connection as lost after three questions in 30 seconds
-    /// more. Otherwise nobody who only listens, or only has something to say when something happens, would notice that a host is gone.
+    /// Enables TCP keep-alive: after 30 idle seconds, three unanswered probes within another 30 seconds close the connection. Otherwise a
+    /// side that only reads, or rarely writes, would never notice that the peer's host is gone.
     private static func noticeLoss(_ descriptor: CInt) {
         set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
         for (option, value) in [(TCP_KEEPIDLE, 30), (TCP_KEEPINTVL, 10), (TCP_KEEPCNT, 3)] as [(CInt, CInt)] {
@@ -157,10 +156,10 @@ public enum Sockets {
         }
     }
 
-    /// True when the other side of a TCP connection has said nothing for `silence`, though it was sent something more than once. Keep-alive
-    /// does not ask while something is on its way.
+    /// True if the peer has acknowledged nothing for `silence` despite retransmissions. Keep-alive does not cover this, because it sends no
+    /// probes while data is in flight.
     ///
-    /// `TCP_USER_TIMEOUT` would not do: it also ends connections whose other side answers, but has no room for more.
+    /// `TCP_USER_TIMEOUT` is unsuitable: it also closes connections whose peer responds with a zero window.
     public static func isLost(_ descriptor: CInt, after silence: Duration) -> Bool {
         var info = tcp_info()
         var count = socklen_t(MemoryLayout<tcp_info>.size)
@@ -169,19 +168,19 @@ public enum Sockets {
         return attempts >= 2 && Int64(info.tcpi_last_ack_recv) >= silence.nanoseconds / 1_000_000
     }
 
-    /// The other side of a TCP connection is told that it was broken off, and not ended, when the socket is closed.
+    /// Makes `close` send a TCP reset instead of an orderly shutdown.
     public static func resetAtClose(_ descriptor: CInt) {
         var now = linger(l_onoff: 1, l_linger: 0)
         _ = setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &now, socklen_t(MemoryLayout<linger>.size))
     }
 
-    /// Bytes that were sent and that the other side's system does not have yet, the end of the stream included.
+    /// The bytes in the send queue that the peer has not acknowledged, including a FIN.
     public static func unacknowledged(_ descriptor: CInt) -> Int {
         var count: CInt = 0
         return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 
-    /// Sets an option that is a number; a system that does not know it goes without.
+    /// Sets an integer socket option. Errors are ignored, since a kernel may not support the option.
     public static func set(_ descriptor: CInt, _ level: CInt, _ option: CInt, _ value: CInt) {
         var value = value
         _ = setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<CInt>.size))

@@ -2,21 +2,21 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// A socket of an event loop that another thread may read for a while. Its owner may take it back at any time, and recalls the loan then.
+/// A socket of an event loop that another thread may read temporarily. The owner may recall the loan at any time.
 package protocol Lendable: AnyObject, Sendable {
-    /// The descriptor to wait for, which the loop leaves alone from now on; nil when it cannot be had at present.
+    /// Returns the descriptor to poll, which the loop stops reading; nil if the socket cannot be lent now.
     func lend(as loan: Loan) -> CInt?
-    /// Reads once, and does with the bytes what the loop would. False when the loan is over.
+    /// Reads once and processes the bytes as the loop would. Returns false if the loan has ended.
     func read(into buffer: UnsafeMutableRawBufferPointer, as loan: Loan) -> Bool
-    /// The loop is to read again. Does nothing when the loan is over already.
+    /// Returns the socket to the loop. Does nothing if the loan has already ended.
     func end(_ loan: Loan)
 }
 
-/// What ends the wait of a thread for a socket that it has borrowed.
+/// One loan of a socket to a thread. Its eventfd interrupts that thread's wait when the loan is recalled.
 package final class Loan: Sendable {
     fileprivate let bell: CInt
 
-    /// Nil when there is no descriptor left.
+    /// Nil if no file descriptor is left.
     fileprivate init?() {
         let bell = eventfd(0, CInt(EFD_CLOEXEC | EFD_NONBLOCK))
         guard bell >= 0 else { return nil }
@@ -25,28 +25,28 @@ package final class Loan: Sendable {
 
     deinit { close(bell) }
 
-    /// Has the thread give the socket back instead of waiting for it. From any thread; takes no lock.
+    /// Makes the borrowing thread return the socket. Callable from any thread, and lock-free.
     package func recall() {
         var one: UInt64 = 1
         _ = write(bell, &one, 8)
     }
 }
 
-/// Lets a thread that keeps answering the same client wait for that client's next request itself. The request then needs no hand-over
-/// from the event loop, which costs more than a short query does.
+/// Lets a worker thread that keeps responding to one client read that client's next request itself. This avoids the handoff from the event
+/// loop, which costs more than a short query.
 ///
-/// It belongs to the thread that made it. That thread keeps the socket only while it waits or works for this client: it calls
-/// `giveBack` before anything else, so that the client never waits for the work of others.
+/// An instance is confined to the thread that created it. The thread keeps the socket only while it waits or works for this client. It
+/// calls `giveBack` before any other work, so that the client never waits behind other clients.
 package final class Attendant {
-    /// Times in a row that something was sent to one client before its socket is borrowed. With many clients that is rare.
+    /// Consecutive sends to one client before its socket is borrowed. With many clients this is rarely reached.
     package static let streak = 4
-    /// Reads in a row that bring the thread no work before the socket goes back. Head and body may come apart.
+    /// Consecutive reads that produce no work before the socket is returned. Headers and body may arrive separately.
     package static let vainReads = 2
-    /// How long the thread looks for the next request before it sleeps: waking it would cost a good part of that.
+    /// How long the thread spins for the next request before it sleeps. A wakeup would cost a large part of this.
     private static let spin = Duration.microseconds(60)
-    /// Waits that sleep at once after a client was not that fast.
+    /// How many waits skip spinning after a spin found nothing.
     private static let sleepsAfterMiss = 64
-    /// Of one read.
+    /// The size of the read buffer.
     private static let readBytes = 16 * 1_024
 
     private static let ofThread: pthread_key_t = {
@@ -68,14 +68,14 @@ package final class Attendant {
     @exclusivity(unchecked) private var sleeps = 0
     @exclusivity(unchecked) private var isReading = false
     @exclusivity(unchecked) private var isRetired = false
-    /// Takes memory only as far as it is written.
+    /// Its pages become resident only when they are written.
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Attendant.readBytes, alignment: 16)
 
     private init() {}
 
     deinit { buffer.deallocate() }
 
-    /// Runs `body` with an attendant for the calling thread.
+    /// Runs `body` with an instance for the calling thread.
     package static func serving(_ body: (Attendant) -> Void) {
         let attendant = Attendant()
         pthread_setspecific(ofThread, Unmanaged.passUnretained(attendant).toOpaque())
@@ -86,17 +86,17 @@ package final class Attendant {
 
     private static var current: Attendant? { pthread_getspecific(ofThread).map { Unmanaged.fromOpaque($0).takeUnretainedValue() } }
 
-    /// The loan by which the calling thread reads a request just now. It looks for work next, so nobody has to be woken for that request.
+    /// The loan under which the calling thread is reading a request. That thread checks for work next, so no other has to be woken.
     package static var reading: Loan? { current.flatMap { $0.isReading ? $0.borrowed?.loan : nil } }
 
-    /// The calling thread sends something to a client. Takes no lock.
+    /// Records that the calling thread sends to a client. Lock-free.
     package static func sends(to socket: any Lendable) {
         guard let attendant = current else { return }
         if attendant.latest !== socket { (attendant.latest, attendant.sends) = (socket, 0) }
         attendant.sends += 1
     }
 
-    /// The loan that the thread has, or gets now; nil when it is to wait for work as usual.
+    /// Returns the thread's current loan or takes a new one; nil if the thread should wait for work as usual.
     package func loan() -> Loan? {
         if let borrowed { return borrowed.loan }
         guard sends >= Self.streak, !isRetired, let socket = latest else { return nil }
@@ -106,14 +106,14 @@ package final class Attendant {
         return loan
     }
 
-    /// Waits for the client and reads once. Gives the socket back instead when the loan is recalled, or at the deadline.
+    /// Waits for the client and reads once. Returns the socket instead if the loan is recalled or the deadline passes.
     package func attend(until deadline: Instant? = nil) {
         guard let borrowed, reads < Self.vainReads else { return giveBack() }
         reads += 1
         let milliseconds = deadline.map { CInt(clamping: max(0, ($0 - .now).nanoseconds / 1_000_000)) } ?? -1
         let hasCome = withUnsafeTemporaryAllocation(of: pollfd.self, capacity: 2) { entries in
             entries[0] = pollfd(fd: borrowed.loan.bell, events: Int16(POLLIN), revents: 0)
-            // Its number may be another's by now, but then the bell has rung.
+            // The descriptor may have been closed and reused, but then the loan has been recalled.
             entries[1] = pollfd(fd: borrowed.descriptor, events: Int16(POLLIN), revents: 0)
             return (comesSoon(entries) || poll(entries.baseAddress, 2, milliseconds) > 0) && entries[0].revents == 0
         }
@@ -137,17 +137,17 @@ package final class Attendant {
         return false
     }
 
-    /// What was read has become the thread's next job.
+    /// Records that the last read produced the thread's next job.
     package func foundWork() { reads = 0 }
 
-    /// Lets the loop read again. Not under a lock that a handler of requests takes.
+    /// Returns the socket to the loop. Must not be called under a lock that a request handler takes.
     package func giveBack() {
         guard let borrowed = borrowed.take() else { return }
         sends = 0
         borrowed.socket.end(borrowed.loan)
     }
 
-    /// Gives the socket back and borrows none again: for a thread that may be kept from running for long.
+    /// Returns the socket and never borrows again. For a thread that may be descheduled for a long time.
     package func retire() {
         isRetired = true
         giveBack()

@@ -1,13 +1,13 @@
 import Glibc
 import PatinaProtocol
 
-/// A value behind a mutex, with one condition that threads wait on: what the queues between threads are made of.
+/// A value guarded by a mutex, with one condition variable. The queues between threads are built on it.
 ///
-/// Only threads of our own wait here, never those of Swift's cooperative pool nor an event loop; both may take the lock,
-/// because nobody keeps it longer than a few assignments.
+/// Only dedicated threads may wait on it, never Swift's cooperative pool or an event loop. Those may take the lock, because it is held only
+/// for a few assignments.
 ///
-/// Unchecked because the compiler cannot see that `mutex` guards `value`: every access to it is inside `withLock` or
-/// `wait`, and nothing that is not `Sendable` goes in or out.
+/// `Sendable` is unchecked because the compiler cannot see that `mutex` guards `value`. Every access is inside `withLock` or `wait`, and
+/// only `Sendable` values go in or out.
 public final class Monitor<Value: Sendable>: @unchecked Sendable {
     @usableFromInline @exclusivity(unchecked) var value: Value
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
@@ -19,7 +19,7 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         condition = .allocate(capacity: 1)
         mutex.initialize(to: pthread_mutex_t())
         condition.initialize(to: pthread_cond_t())
-        // The lock is free again sooner than a thread could fall asleep, so it is tried for a moment first.
+        // The lock is held for less time than a thread needs to sleep, so spin briefly first.
         var kind = pthread_mutexattr_t()
         Self.check(pthread_mutexattr_init(&kind), "pthread_mutexattr_init")
         Self.check(pthread_mutexattr_settype(&kind, Int32(PTHREAD_MUTEX_ADAPTIVE_NP)), "pthread_mutexattr_settype")
@@ -52,7 +52,7 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
     @inlinable
     public func withLockSignalling<Result: Sendable>(_ body: (inout Value) -> Result) -> Result {
         lock()
-        // After the lock is free, or the thread would wake only to wait for it.
+        // Signal after unlocking, or the woken thread would immediately block on the lock.
         defer {
             unlock()
             signal()
@@ -74,7 +74,7 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         return body(&value)
     }
 
-    /// Blocks the calling thread until `body` gives something; it is asked again after each signal.
+    /// Blocks the calling thread until `body` returns a value. `body` is called again after each signal.
     @inlinable
     public func wait<Result: Sendable>(_ body: (inout Value) -> Result?) -> Result {
         lock()
@@ -85,7 +85,8 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         }
     }
 
-    /// As `wait`, but gives up at the deadline that `body` names, and asks once more; nil when that gave nothing either.
+    /// Like `wait`, with the deadline that `body` returns. At the deadline `body` is called once more; the result is nil if it is still not
+    /// done.
     @inlinable
     public func waitWithDeadline<Result: Sendable>(_ body: (inout Value) -> Outcome<Result>) -> Result? {
         lock()
@@ -105,10 +106,10 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
         }
     }
 
-    /// What a waiting thread found.
+    /// The result of checking the wait condition.
     public enum Outcome<Result: Sendable>: Sendable {
         case done(Result)
-        /// Nothing yet; wait until the deadline, or for ever.
+        /// Keep waiting until the deadline, or indefinitely if it is nil.
         case waiting(until: Instant?)
     }
 
@@ -131,6 +132,6 @@ public final class Monitor<Value: Sendable>: @unchecked Sendable {
     @usableFromInline func unlock() { Self.check(pthread_mutex_unlock(mutex), "pthread_mutex_unlock") }
 
     private static func check(_ code: Int32, _ call: StaticString) {
-        precondition(code == 0, "\(call) failed with \(code): a lock was used in a way that cannot happen")
+        precondition(code == 0, "\(call) failed with error \(code), which indicates misuse of a lock")
     }
 }

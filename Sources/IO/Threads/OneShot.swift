@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Something that happens at most once, and that any number of tasks may wait for.
+/// A promise: a value that is set at most once and that any number of tasks may await.
 public final class OneShot<Value: Sendable>: Sendable {
     private struct State {
         var value: Value?
@@ -12,10 +12,10 @@ public final class OneShot<Value: Sendable>: Sendable {
 
     public init() {}
 
-    /// What happened; nil while nothing did.
+    /// The value; nil until it is set.
     public var current: Value? { state.withLock { $0.value } }
 
-    /// It happened. Only the first call counts.
+    /// Sets the value and resumes all waiters. Later calls are ignored.
     public func complete(_ value: Value) {
         let waiters = state.withLock { state -> [CheckedContinuation<Value?, Never>] in
             guard state.value == nil else { return [] }
@@ -26,7 +26,7 @@ public final class OneShot<Value: Sendable>: Sendable {
         for waiter in waiters { waiter.resume(returning: value) }
     }
 
-    /// Waits until it happens; nil when the task is cancelled first.
+    /// Waits for the value; nil if the task is cancelled first.
     public func wait() async -> Value? {
         let number = state.withLock { state in
             state.nextWaiter += 1
@@ -36,7 +36,7 @@ public final class OneShot<Value: Sendable>: Sendable {
             await withCheckedContinuation { continuation in
                 let settled: Value?? = state.withLock { state in
                     if let value = state.value { return .some(value) }
-                    // Cancelled before we got here: the handler below found nobody to wake.
+                    // If the task was cancelled earlier, the handler below found no waiter to resume.
                     if Task.isCancelled { return .some(nil) }
                     state.waiters[number] = continuation
                     return nil
@@ -49,13 +49,13 @@ public final class OneShot<Value: Sendable>: Sendable {
         }
     }
 
-    /// As `wait()`, but gives up, with nil, after `duration`.
+    /// Like `wait()`, but returns nil after `duration`.
     public func wait(atMost duration: Duration) async -> Value? {
         if let current { return current }
         return await withTaskGroup(of: Value?.self) { group in
             group.addTask { await self.wait() }
             group.addTask {
-                // Cancelled when the value came first; then there is nothing to sleep for.
+                // The sleep is cancelled if the value arrives first.
                 try? await Task.sleep(for: duration)
                 return nil
             }

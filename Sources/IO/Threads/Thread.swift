@@ -2,16 +2,15 @@ import CLinux
 import Glibc
 import PatinaProtocol
 
-/// Starts a detached thread of the operating system, for calls that block: they have no place on an event loop, nor on the
-/// cooperative pool of Swift's tasks.
+/// Starts a detached OS thread for blocking calls, which must not run on an event loop or Swift's cooperative pool.
 ///
-/// - Parameter name: for debuggers and `top`; the system keeps 15 bytes.
+/// - Parameter name: for debuggers and `top`. The kernel keeps 15 bytes.
 public func startThread(named name: String, _ body: @escaping @Sendable () -> Void) {
     let start = ThreadStart(name: name, body: body)
     let argument = Unmanaged.passRetained(start).toOpaque()
     var thread = pthread_t()
     let code = pthread_create(&thread, nil, { raw in runThread(raw) }, argument)
-    precondition(code == 0, "the system refused a thread (\(name)) with error \(code): raise the limit on processes (ulimit -u)")
+    precondition(code == 0, "failed to start thread \(name) (error \(code)); raise the process limit (ulimit -u)")
     pthread_detach(thread)
 }
 
@@ -33,7 +32,7 @@ private func runThread(_ raw: UnsafeMutableRawPointer?) -> UnsafeMutableRawPoint
     return nil
 }
 
-/// Through the file system, as glibc hides `pthread_setname_np` from Swift.
+/// Uses /proc, because glibc does not expose `pthread_setname_np` to Swift.
 private func nameThread(_ name: String) {
     let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
     guard file >= 0 else { return }
@@ -42,18 +41,18 @@ private func nameThread(_ name: String) {
     close(file)
 }
 
-/// The system's number for a thread.
+/// A kernel thread ID, used to adjust the thread's scheduling.
 public struct ThreadNumber: Hashable, Sendable {
     private let number: pid_t
 
-    /// That of the calling thread.
+    /// The calling thread.
     public static var current: ThreadNumber { ThreadNumber(number: gettid()) }
 
-    /// From now on the thread gets processor time only as far as others of this machine leave it. Cannot be taken back.
+    /// Sets the thread's nice value to 15, so that it mostly uses idle CPU time. This cannot be undone.
     public func giveWay() { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(bitPattern: number), 15) }
 
-    /// Since Linux 6.12 a thread that wakes goes before those with a longer slice, and gets no larger a share for it. Needs no privilege;
-    /// earlier kernels ignore it.
+    /// Sets the thread's time slice. Since Linux 6.12 a waking thread preempts threads with a longer slice, without getting a larger CPU
+    /// share. No privilege is needed, and earlier kernels ignore it.
     package func ask(forSlice slice: Duration) {
         guard var words = attributes else { return }
         words[Self.sliceWord] = UInt64(slice.nanoseconds)

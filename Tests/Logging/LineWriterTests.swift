@@ -86,6 +86,6 @@ struct LineWriterTests {
     @Test("log: the line about missing lines looks like all others", arguments: AgentLog.Format.allCases)
     func lossLine(format: AgentLog.Format) {
         let line = String(decoding: LineLayout(format: format, usesColors: false).line(.lost(7)), as: UTF8.self)
-        #expect(line.contains("patina.log") && line.contains("7") && line.contains("standard error took none") && line.hasSuffix("\n"))
+        #expect(line.contains("patina.log") && line.contains("7") && line.contains("standard error was blocked") && line.hasSuffix("\n"))
     }
 }

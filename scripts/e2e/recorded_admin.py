@@ -45,7 +45,7 @@ DIFFERENT: dict[str, dict[str, Change]] = {
         "sync-check-after-buffered": answer({"Json": CONSISTENT}, "Success", start=1),
         "actor-nobody-after-buffered": answer(error("^unknown actor id: 1{8}2{4}")),
     },
-    "a wrong filter is answered once, and changes nothing": {"log-set-wrong-syntax": answer(error(r"a=b=c.* is not understood"))},
+    "a wrong filter is answered once, and changes nothing": {"log-set-wrong-syntax": answer(error(r"invalid log filter .*a=b=c"))},
     "all subscriptions have one file, and other statements keep them up to date": {
         "subs-info-id": subscription("todo"), "subs-info-hash": subscription("todo", "tag"), "subs-info-key-missing": subscription("todo"),
     },

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Which of its machine's addresses a node tells others, when its configuration names none: the one from which it reaches them.
+/// Chooses the address that a node advertises when none is configured: the local address from which it reaches its peers.
 struct AddressChoice {
     struct Interface: Hashable {
         var name: String
@@ -9,31 +9,31 @@ struct AddressChoice {
 
     /// The addresses of the machine, in the system's order.
     var interfaces: [Interface]
-    /// The address from which the machine would send to another one; nil: there is no way.
+    /// Returns the local source address for a destination; nil if there is no route.
     var source: (Address) -> Address?
-    /// Whether the node's certificate names the host of an address. Others refuse it at any other one.
+    /// Whether the node's certificate names an address. Peers reject the node at any other address.
     var isCertified: (Address) -> Bool = { _ in false }
 
-    /// Places that no network has: what is sent there would leave by the default route.
+    /// Documentation addresses, which no network uses. Looking up their route yields the default route.
     static let elsewhere = ["192.0.2.1:9", "[2001:db8::1]:9"].compactMap { Address($0) }
-    /// Peers that are looked at; more would not tell more.
+    /// The number of peers to consider. More would not improve the choice.
     static let peerLimit = 16
-    /// Interfaces that lead to containers and virtual machines of this machine. They have the same addresses on many machines.
+    /// Name prefixes of bridges to local containers and virtual machines. Their addresses are the same on many hosts.
     private static let inner = [
         "docker", "br-", "virbr", "cni", "podman", "veth", "vnet", "vmnet", "vboxnet", "lxc", "lxd", "incus", "cali", "cilium", "flannel",
         "kube", "weave",
     ]
-    /// What VirtualBox gives to the first interface of each of its machines.
+    /// The address that VirtualBox gives to the first interface of every virtual machine.
     private static let everybodys = Address("10.0.2.15:0")
 
-    /// What may be told, the best first, at least one. The others are for when nobody answers.
+    /// The addresses to advertise, best first. There is at least one; the others are fallbacks for when no peer responds.
     ///
     /// - Parameters:
-    ///   - bound: the socket's address, which is a wildcard. Its port is that of the result.
-    ///   - bootstrap: for each entry of the list the addresses that it means.
-    ///   - members: addresses of members that are remembered.
+    ///   - bound: the socket's wildcard address. The results get its port.
+    ///   - bootstrap: the resolved addresses of each bootstrap entry.
+    ///   - members: the addresses of persisted members.
     func candidates(bound: Address, bootstrap: [[Address]], members: [Address] = []) -> [Address] {
-        // A member that tells an address of this very machine is there by a mistake of its own, or a neighbour.
+        // Skip members that advertise an address of this machine: they are misconfigured, or run on the same host.
         let others = members.filter { source($0)?.isSameHost(as: $0) != true }
         let peers = Array((bootstrap + others.map { [$0] }).prefix(Self.peerLimit))
         let families = self.families(bound, peers)
@@ -54,13 +54,13 @@ struct AddressChoice {
 
     /// Whether the machine has an address.
     func has(_ address: Address) -> Bool {
-        // The loopback interface names one address, and has all that begin like it.
+        // The loopback interface lists one address, but owns all of 127.0.0.0/8.
         address.ipv4.map { $0 >> 24 == 127 } == true || interfaces.contains { $0.address.isSameHost(as: address) }
     }
 
-    /// The families of addresses that may be told, true for IPv4, the better one first: that in which more of the peers are called.
+    /// The address families that may be advertised, true for IPv4. The family that more peers use comes first.
     ///
-    /// A socket that is bound to one IPv4 address reaches no IPv6 address, and such are the most. So IPv4 is better among equals.
+    /// IPv4 wins a tie, because most peers bind an IPv4 address and cannot reach IPv6.
     private func families(_ bound: Address, _ peers: [[Address]]) -> [Bool] {
         if bound.ipv4 != nil { return [true] }
         guard !peers.isEmpty else { return [false, true] }
@@ -68,7 +68,7 @@ struct AddressChoice {
         return count(true) >= count(false) ? [true, false] : [false, true]
     }
 
-    /// Nobody is known: the address of the default route, else one of a network that others may be in, loopback last.
+    /// With no known peer: the source address of the default route, then an address on a shared network, then loopback.
     private func fallback(_ families: [Bool]) -> Address {
         let routed = families.flatMap { isIPv4 in Self.elsewhere.filter { ($0.ipv4 != nil) == isIPv4 } }.compactMap(source)
         let (outer, inner) = (interfaces.filter { !$0.isInner(Self.inner) }, interfaces.filter { $0.isInner(Self.inner) })
@@ -91,7 +91,7 @@ extension Address {
 
     func isSameHost(as other: Address) -> Bool { (high, low) == (other.high, other.low) }
 
-    /// Whether others may reach a machine by it: neither loopback nor link-local.
+    /// Whether other machines could reach this address: it is neither loopback nor link-local.
     fileprivate var isTold: Bool {
         if let ipv4 { return ipv4 >> 24 != 127 && ipv4 >> 16 != 0xA9FE && ipv4 != 0 }
         return !(high == 0 && low <= 1) && high >> 54 != 0x3FA

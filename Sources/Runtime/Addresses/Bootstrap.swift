@@ -1,13 +1,13 @@
 import PatinaIO
 import PatinaProtocol
 
-/// An entry of the bootstrap list: an address, or a name to ask the system's resolver for, or a DNS server of its own.
+/// An entry of the bootstrap list: an IP address, a host name for the system resolver, or a host name with its own DNS server.
 enum BootstrapEntry: Hashable, Sendable {
     case address(Address)
     case name(host: String, port: UInt16)
     case asked(host: String, port: UInt16, server: Address)
 
-    /// The port of entries that name none.
+    /// The port of entries that do not specify one.
     static let defaultPort: UInt16 = 4_001
 
     init(_ text: String) throws(RuntimeError) {
@@ -16,7 +16,7 @@ enum BootstrapEntry: Hashable, Sendable {
             return
         }
         guard let server = Self.address(String(text[text.index(after: sign)...]), port: NameServer.usualPort), server.port != 0 else {
-            throw .bootstrap(entry: text, reason: "behind @ belongs the IP address of a DNS server, such as 10.0.0.53 or [fd00::53]:5353")
+            throw .bootstrap(entry: text, reason: "expected the IP address of a DNS server after @, such as 10.0.0.53 or [fd00::53]:5353")
         }
         try self.init(String(text[..<sign]), of: text)
         guard case .name(let host, let port) = self else { return }
@@ -24,15 +24,15 @@ enum BootstrapEntry: Hashable, Sendable {
         self = .asked(host: host, port: port, server: server)
     }
 
-    /// An address with its port, or without: 10.0.0.1, [2001:db8::1], 2001:db8::1.
+    /// Parses an address with or without a port: 10.0.0.1, [2001:db8::1], 2001:db8::1.
     private static func address(_ text: String, port: UInt16) -> Address? {
         Address(text) ?? Address("\(text):\(port)") ?? Address("[\(text)]:\(port)")
     }
 
-    /// - Parameter text: what stands before the DNS server in `entry`.
+    /// - Parameter text: the part of `entry` before any `@`.
     private init(_ text: String, of entry: String) throws(RuntimeError) {
         func refuse(_ reason: String) -> RuntimeError { .bootstrap(entry: entry, reason: reason) }
-        guard !text.isEmpty else { throw refuse("it is empty; write host:port") }
+        guard !text.isEmpty else { throw refuse("the entry is empty; expected host:port") }
         if let address = Self.address(text, port: Self.defaultPort) {
             guard address.port != 0 else { throw refuse("port 0 cannot be reached") }
             self = .address(address)
@@ -40,7 +40,7 @@ enum BootstrapEntry: Hashable, Sendable {
         }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count <= 2, let host = parts.first, !host.isEmpty, !host.hasPrefix("[") else {
-            throw refuse("this is neither host:port nor an address; IPv6 addresses stand in brackets, as in [2001:db8::1]:4001")
+            throw refuse("expected host:port or an IP address; put IPv6 addresses in brackets, as in [2001:db8::1]:4001")
         }
         let allowed = host.utf8.allSatisfy { byte in
             switch byte {
@@ -61,15 +61,15 @@ enum BootstrapEntry: Hashable, Sendable {
     }
 }
 
-/// Turns the bootstrap list into addresses. A value, so that the blocking part can run on another thread.
+/// Resolves the bootstrap list to addresses. It is a value, so that the blocking lookups can run on another thread.
 struct BootstrapResolver: Sendable {
-    /// Addresses that a list resolves to at most; further ones are left out.
+    /// The maximum number of resolved addresses. Further ones are ignored.
     static let addressLimit = 256
 
     var entries: [BootstrapEntry]
-    /// The node's own address, which is left out.
+    /// The node's own address, which is excluded from the result.
     var own: Address
-    /// True when the socket is an IPv4 one: IPv6 addresses are left out then.
+    /// True for an IPv4 socket, in which case IPv6 addresses are excluded.
     var isIPv4Only: Bool
 
     /// Addresses that need no resolver.
@@ -83,7 +83,7 @@ struct BootstrapResolver: Sendable {
             })
     }
 
-    /// What those entries mean that need no resolver.
+    /// The addresses of the entries that need no resolver, by entry.
     var literalEntries: [[Address]] { entries.compactMap { if case .address(let address) = $0 { [address] } else { nil } } }
 
     var hasNames: Bool {
@@ -95,17 +95,17 @@ struct BootstrapResolver: Sendable {
         }
     }
 
-    /// What a resolution gave.
+    /// The result of resolving the list once.
     struct Resolution: Sendable {
-        /// In the order of the entries, without repetition.
+        /// In the order of the entries, without duplicates.
         var addresses: [Address]
-        /// What each entry means, the node's own address included.
+        /// The addresses of each entry, including the node's own.
         var entries: [[Address]]
-        /// Names that gave nothing, and why.
+        /// The names that did not resolve, with the reasons.
         var failures: [(host: String, reason: String)]
     }
 
-    /// Asks for all names, and remembers no answer. Blocks for as long as the system's resolver takes, and the DNS servers may.
+    /// Resolves all names, without caching. Blocks until the system resolver and the DNS servers respond or time out.
     func resolve() -> Resolution {
         var addresses: [Address] = []
         var meanings: [[Address]] = []

@@ -2,7 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// What the system tells of the machine.
+/// Lists the network interfaces of this machine.
 enum Machine {
     /// The addresses of all interfaces that are up, in the system's order.
     static var interfaces: [AddressChoice.Interface] {
@@ -26,11 +26,12 @@ enum Machine {
 }
 
 extension AddressChoice {
-    /// Of this machine, as it is now.
+    /// Uses this machine's current interfaces and routes.
     static var ofMachine: AddressChoice { AddressChoice(interfaces: Machine.interfaces, source: { Sockets.source(towards: $0) }) }
 }
 
 extension Address {
-    /// Whether this machine has the address now, whatever the port. One that can be bound need not be there: `ip_nonlocal_bind`.
+    /// Whether an interface of this machine currently has the address, ignoring the port. A successful bind does not prove that, because of
+    /// `ip_nonlocal_bind`.
     public var isOfThisMachine: Bool { AddressChoice.ofMachine.has(self) }
 }

@@ -1,34 +1,34 @@
 import PatinaProtocol
 
-/// A question for the addresses of a name as DNS writes it (RFC 1035), and what an answer to it says.
+/// Encodes a DNS query for A or AAAA records (RFC 1035) and parses its response, for bootstrap entries that name a DNS server.
 struct NameQuestion {
     enum Kind: Int {
         case ipv4 = 1
         case ipv6 = 28
     }
 
-    /// A name as messages have it, in small letters: each label behind its length, and an empty one at the end.
+    /// A name in lowercase wire format: length-prefixed labels, ending with an empty label.
     typealias Name = [UInt8]
 
     struct Answer: Equatable {
-        /// 0: no error; 3: there is no such name.
+        /// The RCODE: 0 is NOERROR and 3 is NXDOMAIN.
         var code = 0
-        /// It had no room in a datagram. Nothing else is read of it then.
+        /// The response did not fit a datagram. Its records are not parsed.
         var isTruncated = false
-        /// Of the name that the aliases lead to, with port 0.
+        /// The addresses of the canonical name, with port 0.
         var addresses: [Address] = []
-        /// Where the aliases lead; nil when there is none.
+        /// The end of the CNAME chain; nil if there is none.
         var alias: Name?
     }
 
-    /// Aliases that are followed in one answer, and from one answer to the next question.
+    /// The maximum number of CNAMEs followed within one response, and of follow-up queries.
     static let aliasLimit = 8
     private static let headerBytes = 12
     private static let aliasKind = 5
 
     let name: Name
     let kind: Kind
-    /// With the port that the system chooses, what a forged answer would have to guess.
+    /// Random, like the source port, so that a forged response has to guess both.
     var id = UInt16.random(in: 0...UInt16.max)
 
     /// Nil when a label is empty or too long.
@@ -43,19 +43,19 @@ struct NameQuestion {
 
     private static func small(_ byte: UInt8) -> UInt8 { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= byte ? byte | 0x20 : byte }
 
-    /// One question of the class IN, with the wish that the server asks others.
+    /// The query: one question of class IN, with recursion desired.
     var bytes: [UInt8] {
         let header: [UInt8] = [UInt8(id >> 8), UInt8(id & 0xFF), 1, 0, 0, 1, 0, 0, 0, 0, 0, 0]
         return header + name + [0, UInt8(kind.rawValue), 0, 1]
     }
 
-    /// Nil for bytes that are no answer to this question.
+    /// Returns nil if the bytes are not a response to this query.
     func answer(in bytes: [UInt8]) -> Answer? {
         func number(_ position: Int) -> Int { Int(bytes[position]) << 8 | Int(bytes[position + 1]) }
         func bits(_ position: Int, _ count: Int) -> UInt64 { bytes[position..<position + count].reduce(0) { $0 << 8 | UInt64($1) } }
         guard bytes.count >= Self.headerBytes, number(0) == Int(id), bytes[2] & 0x80 != 0 else { return nil }
         var answer = Answer(code: Int(bytes[3] & 0x0F), isTruncated: bytes[2] & 0x02 != 0)
-        // Who refuses need not repeat the question.
+        // An error response need not repeat the question.
         if number(4) == 0, answer.code != 0 || answer.isTruncated { return answer }
         var position = Self.headerBytes
         guard number(4) == 1, Self.name(in: bytes, &position) == name, position + 4 <= bytes.count, number(position) == kind.rawValue
@@ -83,7 +83,7 @@ struct NameQuestion {
         return answer
     }
 
-    /// Follows pointers, each of which has to lead before the part that it ends, so that there is no circle.
+    /// Follows compression pointers. Each must point before the part that it ends, which rules out cycles.
     private static func name(in bytes: [UInt8], _ position: inout Int) -> Name? {
         var (place, start) = (position, position)
         var end: Int?

@@ -2,31 +2,32 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// A DNS server that a bootstrap entry names. It alone is asked, for the name as it stands: no hosts file, no search domains, no cache.
+/// A stub resolver for the DNS server that a bootstrap entry names. It queries only that server, without the hosts file, search domains or
+/// a cache.
 struct NameServer {
-    /// `reason` goes on from "the DNS server".
+    /// `reason` completes a sentence that starts with "the DNS server".
     struct Failure: Error, Equatable { let reason: String }
 
     static let usualPort: UInt16 = 53
-    /// How often a question is sent as a datagram.
+    /// How many times a query is sent over UDP.
     private static let attempts = 2
-    /// Bytes of an answer: all that the length before one on a stream can say.
+    /// The maximum size of a response, given by the length prefix over TCP.
     private static let answerBytes = 65_535
 
     let address: Address
-    /// For the answer to one datagram, and for all that happens on a stream.
+    /// The timeout of one UDP attempt, and of the whole exchange over TCP.
     var patience = Duration.seconds(2)
 
-    /// The addresses of a host, at least one, in ascending order: servers take turns with theirs. Blocks.
+    /// Returns at least one address of a host. They are sorted, because servers rotate their records. Blocks.
     func addresses(of host: String, port: UInt16, withIPv6: Bool) throws(Failure) -> [Address] {
-        guard let name = NameQuestion.labels(of: host) else { throw Failure(reason: "cannot be asked for such a name") }
+        guard let name = NameQuestion.labels(of: host) else { throw Failure(reason: "cannot be queried for an invalid name") }
         var found: [Address] = []
         var failure: Failure?
-        // Some servers fail or keep silent where a name has no address of one family.
+        // Some servers fail or do not respond if a name has no address of one family.
         for kind in withIPv6 ? [NameQuestion.Kind.ipv4, .ipv6] : [.ipv4] {
             do throws(Failure) { found += try addresses(of: name, kind).sorted() } catch { failure = failure ?? error }
         }
-        guard !found.isEmpty else { throw failure ?? Failure(reason: "knows no \(withIPv6 ? "" : "IPv4 ")address of it") }
+        guard !found.isEmpty else { throw failure ?? Failure(reason: "returned no \(withIPv6 ? "" : "IPv4 ")address for the name") }
         return found.map { Address(high: $0.high, low: $0.low, port: port) }
     }
 
@@ -36,17 +37,17 @@ struct NameServer {
             let answer = try ask(NameQuestion(name: name, kind: kind))
             switch answer.code {
             case 0: break
-            case 3: throw Failure(reason: "knows no such name")
-            case 5: throw Failure(reason: "refuses to answer")
-            case let code: throw Failure(reason: "has failed (code \(code))")
+            case 3: throw Failure(reason: "reports that the name does not exist")
+            case 5: throw Failure(reason: "refused the query")
+            case let code: throw Failure(reason: "failed (RCODE \(code))")
             }
-            // A server may tell an alias, and leave it to us to ask for that.
+            // A server may return only a CNAME, which needs another query.
             guard answer.addresses.isEmpty, let alias = answer.alias else {
                 return Array(answer.addresses.prefix(BootstrapResolver.addressLimit))
             }
             name = alias
         }
-        throw Failure(reason: "leads from one alias to the next without an end")
+        throw Failure(reason: "returned a CNAME chain that is too long")
     }
 
     private func ask(_ question: NameQuestion) throws(Failure) -> NameQuestion.Answer {
@@ -54,7 +55,7 @@ struct NameServer {
             let answer = try askByDatagram(question)
             return answer.isTruncated ? try askByStream(question) : answer
         } catch {
-            throw Failure(reason: "does not answer: \(error.reason)")
+            throw Failure(reason: "did not respond: \(error.reason)")
         }
     }
 
@@ -64,7 +65,7 @@ struct NameServer {
         for _ in 0..<Self.attempts {
             try send(question.bytes, to: socket)
             let deadline = Instant.now + patience
-            // What is no answer to it may be forged, and must not stand in the way of the real one.
+            // Ignore datagrams that do not match the query: they may be forged, and the real response may follow.
             while let bytes = try receive(from: socket, until: deadline) {
                 if let answer = question.answer(in: bytes) { return answer }
             }
@@ -88,12 +89,12 @@ struct NameServer {
         return answer
     }
 
-    /// A question has room in the buffer of any socket.
+    /// A query always fits the socket's send buffer.
     private func send(_ bytes: [UInt8], to socket: CInt) throws(SystemError) {
         guard Glibc.send(socket, bytes, bytes.count, CInt(MSG_NOSIGNAL)) == bytes.count else { throw SystemError("send") }
     }
 
-    /// Nil when the time is over.
+    /// Returns nil at the deadline.
     private func receive(from socket: CInt, until deadline: Instant) throws(SystemError) -> [UInt8]? {
         var buffer = [UInt8](repeating: 0, count: Self.answerBytes)
         while case let left = deadline - Instant.now, left > .zero {

@@ -1,29 +1,28 @@
 import PatinaLogging
 import PatinaProtocol
 
-/// What goes wrong again and again, thousands of times maybe, mostly has one cause: the log has the first case of each cause, and then
-/// their number now and then.
+/// Rate-limits log lines about recurring failures. The first occurrence of each cause is logged, and then a count at intervals.
 struct CauseLog {
-    /// Between two lines about one cause.
+    /// The minimum interval between two lines about one cause.
     static let pause = Duration.seconds(600)
-    /// Causes that are told apart; more are taken for one.
+    /// The number of distinct causes tracked. Further causes share one entry.
     static let causeLimit = 64
 
     private struct Cause {
         var toldAt: Instant
-        /// Cases since then.
+        /// Occurrences since the last line.
         var count = 0
     }
 
     private var causes: [String: Cause] = [:]
 
-    /// What to log of a case; nil when nothing is to be logged now.
+    /// Records an occurrence, and returns the metadata to log; nil if the line is suppressed.
     ///
     /// - Parameters:
-    ///   - subject: whom it is about; each has causes of its own.
-    ///   - details: of this case; they do not tell causes apart.
+    ///   - subject: the peer or object concerned. Each subject has its own causes.
+    ///   - details: extra metadata that does not distinguish causes.
     mutating func line(_ reason: String, of subject: String = "", _ details: Logger.Metadata = [:], now: Instant) -> Logger.Metadata? {
-        // Numbers tell the cases of one cause apart.
+        // Occurrences of one cause differ in their numbers, so ignore digits.
         var key = subject + " " + reason.filter { !$0.isNumber }
         if causes[key] == nil, causes.count >= Self.causeLimit { key = "" }
         var line = details

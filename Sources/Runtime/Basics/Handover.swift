@@ -1,8 +1,8 @@
-/// Carries a value that is not `Sendable` from the thread that made it to the one that owns it from then on.
+/// Transfers ownership of a non-`Sendable` object from the thread that created it to another thread.
 ///
-/// Unchecked because the compiler cannot follow an object through a queue. It is safe because the sender keeps no
-/// reference after wrapping, `take` gives the object out once, and the queue that carries the box orders the two threads.
-/// The objects are SQLite connections, which may move between threads when only one uses them at a time.
+/// `Sendable` is unchecked because the compiler cannot follow an object through a queue. The sender keeps no reference, `take` returns the
+/// object once, and the queue orders the two threads. The objects are SQLite connections, which may move between threads as long as only
+/// one uses them at a time.
 final class Handover<Object>: @unchecked Sendable {
     private var object: Object?
 

@@ -1,9 +1,9 @@
 import Glibc
 import PatinaIO
 
-/// How much of the machine this process was given.
+/// The number of CPUs available to this process.
 package enum Processors {
-    /// Processors that this process may keep busy, at least 1: those that it may run on, or fewer where a control group sets a quota.
+    /// At least 1: the CPUs in the affinity mask, or fewer if a control group sets a quota.
     package static let usable: Int = {
         let present = sysconf(Int32(_SC_NPROCESSORS_ONLN))
         return max(1, min(present, allowed ?? present, quota ?? present))
@@ -17,7 +17,7 @@ package enum Processors {
         return line.dropFirst(name.count).compactMap(\.hexDigitValue).reduce(0) { $0 + $1.nonzeroBitCount }
     }
 
-    /// Rounded up. The first version of control groups has a file for each number, and -1 for no limit.
+    /// The CPU quota, rounded up. cgroup v1 has one file per number, and uses -1 for no limit.
     private static var quota: Int? {
         let texts = ["cpu.max", "cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"].compactMap { try? Files.text("/sys/fs/cgroup/\($0)") }
         let words = texts.joined().split(whereSeparator: \.isWhitespace)

@@ -1,10 +1,10 @@
-/// Why a runtime did not start, when neither the store nor the transport says it better.
+/// A startup failure of the runtime that comes from neither the store nor the transport.
 public enum RuntimeError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A bootstrap entry cannot be understood.
+    /// A bootstrap entry is invalid.
     case bootstrap(entry: String, reason: String)
-    /// A value of the configuration is out of its bounds.
+    /// A configuration value is out of range.
     case configuration(String)
-    /// What the node does cannot be recorded there.
+    /// The event log cannot be written to this directory.
     case recording(directory: String, reason: String)
 
     public var description: String {

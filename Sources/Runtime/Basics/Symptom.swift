@@ -1,21 +1,21 @@
 import PatinaAccess
 
-/// A trouble as one look finds it, before anybody knows whether it is new.
+/// A health problem as a single check observes it. `HealthProblemTracker` decides whether it is new.
 package struct Symptom: Hashable, Sendable {
-    /// Those of one kind that are named; the rest are counted.
+    /// How many symptoms of one kind are listed. The rest are only counted.
     static let namedLimit = 10
-    /// The subject of the sentence that counts them.
+    /// The subject of the symptom that counts the rest.
     static let rest = "…"
 
     package var kind: HealthProblem.Kind
-    /// Tells it from others of its kind, and stays while its words change.
+    /// Identifies the problem within its kind. It stays the same when the text changes.
     package var subject: String
-    /// What is wrong, and then what to do.
+    /// What is wrong, followed by what to do.
     package var text: String
-    /// For how long it has been so, where that is known.
+    /// How long the problem has existed, if known.
     var age = Duration.zero
 
-    /// - Parameter subject: nil: the text, which has to stay the same then.
+    /// - Parameter subject: defaults to the text, which must then be stable.
     package init(_ kind: HealthProblem.Kind, _ text: String, about subject: String? = nil, age: Duration = .zero) {
         self.kind = kind
         self.subject = subject ?? text
@@ -23,13 +23,13 @@ package struct Symptom: Hashable, Sendable {
         self.age = age
     }
 
-    /// The first ones of a kind, and a sentence that begins with `more` for the others.
+    /// The first symptoms of one kind, plus one that starts with `more` and counts the rest.
     static func limited(_ all: [Symptom], more: String) -> [Symptom] {
         guard all.count > namedLimit else { return all }
         return all.prefix(namedLimit) + [Symptom(all[0].kind, "\(more): \(all.count - namedLimit)", about: rest)]
     }
 
-    /// `90 s`, `15 min`, `6 h`, `3 days`
+    /// Formats a duration as `90 s`, `15 min`, `6 h` or `3 days`.
     static func words(_ time: Duration) -> String {
         let seconds = (time + .milliseconds(500)).components.seconds
         if seconds < 120 { return "\(seconds) s" }

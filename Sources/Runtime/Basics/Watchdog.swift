@@ -4,21 +4,21 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// Interrupts statements that run past their deadline: one thread for all connections, asleep while nothing is due.
+/// Interrupts SQL statements that run past their deadline. One thread serves all connections and sleeps while nothing is due.
 ///
-/// Deadlines move forward with every row, so a gate only tells the watchdog of one that is earlier than what it waits for;
-/// when it wakes it looks at all gates and sleeps until the earliest deadline that it finds.
+/// Deadlines move forward with every row, so a gate notifies the watchdog only of a deadline that is earlier than its next wakeup. On
+/// waking, the watchdog checks all gates and sleeps until the earliest deadline.
 final class Watchdog: Sendable {
     private struct State: Sendable {
         var gates: [InterruptGate] = []
-        /// When the thread wakes by itself; nil while it sleeps until it is told.
+        /// The thread's next wakeup; nil while it waits for a signal.
         var wake: Instant?
         var isStopped = false
     }
 
     private let state = Monitor(State())
     private let logger: Logger?
-    /// A statement that goes on for so long after it was told to end is named.
+    /// A statement that still runs this long after it was interrupted is reported.
     private let patience: Duration
 
     init(logger: Logger? = nil, patience: Duration = .seconds(5)) {
@@ -34,21 +34,21 @@ final class Watchdog: Sendable {
 
     fileprivate func watch(_ gate: InterruptGate) { state.withLock { $0.gates.append(gate) } }
 
-    /// The connection behind a gate is closed.
+    /// Removes the gate of a closed connection.
     func forget(_ gate: InterruptGate) { state.withLock { state in state.gates.removeAll { $0 === gate } } }
 
-    /// Statements that were told to end and go on, for an operator. Their text is left out: problems are shown to tokens
-    /// that may not read the tables, and are sent to all members.
+    /// Health problem texts for statements that still run after they were interrupted. The SQL is omitted, because problems are shown to
+    /// tokens that may not read the tables, and are sent to all members.
     var overdue: [String] {
         let gates = state.withLock { $0.gates }
         return gates.compactMap { gate in
             gate.overdue(since: .now - patience).map {
-                "a statement was told to end \($0.time.components.seconds) s ago and goes on: the log has its text"
+                "a statement was interrupted \($0.time.components.seconds) s ago and is still running; see the log for its SQL"
             }
         }
     }
 
-    /// Makes sure that the thread looks at the gates at `instant` or earlier.
+    /// Ensures that the thread checks the gates at `instant` or earlier.
     fileprivate func look(at instant: Instant) {
         let mustSignal = state.withLock { state in
             if let wake = state.wake, wake <= instant { return false }
@@ -60,7 +60,7 @@ final class Watchdog: Sendable {
 
     private func run() {
         while true {
-            // Nil: the thread is to end.
+            // An inner nil means that the thread must exit.
             let gates: [InterruptGate]?? = state.waitWithDeadline { state in
                 if state.isStopped { return .done(nil) }
                 guard let wake = state.wake, wake <= .now else { return .waiting(until: state.wake) }
@@ -73,30 +73,30 @@ final class Watchdog: Sendable {
                 if let deadline = gate.fire(now: .now) { look(at: deadline) }
                 guard let text = gate.takeReport(since: .now - patience) else { continue }
                 logger?.warning(
-                    "a statement was told to end and goes on: SQLite does not hear it within a function",
+                    "an interrupted statement is still running; SQLite cannot be interrupted inside a function",
                     metadata: ["statement": "\(text)", "for": "\(patience)"])
             }
         }
     }
 }
 
-/// Stands before one connection and knows which job runs on it, so that an interrupt never hits the job after the one
-/// that it was meant for: `sqlite3_interrupt` itself is about whatever happens to run.
+/// Tracks the job that runs on one connection, and its deadline. `sqlite3_interrupt` affects whatever happens to run, so this ensures that
+/// a late interrupt never hits the next job.
 final class InterruptGate: Sendable {
     private struct State: Sendable {
         var job: JobID?
         var deadline: Instant?
-        /// How long the job may run if others wait, until it begins to; then `turnEnds` says when that is over.
+        /// How long the job may run while others wait. When it starts, this becomes `turnEnds`.
         var turn: Duration?
         var turnEnds: Instant?
-        /// The job is to end, whatever deadline it asks for.
+        /// The job was interrupted and cannot extend its deadline.
         var isDoomed = false
-        /// What runs, as the client wrote it.
+        /// The running SQL, as the client wrote it.
         var text: String?
-        /// When the job was told to end.
+        /// When the job was first interrupted.
         var toldAt: Instant?
         var isReported = false
-        /// The last job that had to end because others waited. Outlives it.
+        /// The last job that was interrupted because others waited. This outlives the job.
         var evicted: JobID?
 
         var due: Instant? { deadline.map { min($0, turnEnds ?? $0) } ?? turnEnds }
@@ -105,7 +105,7 @@ final class InterruptGate: Sendable {
     /// SQLite forgets an interrupt that falls between two statements, so it is repeated until the job ends.
     private static let repetition = Duration.milliseconds(50)
     private static let shownText = 200
-    /// Between two looks at a job whose turn is over while nobody waits.
+    /// The interval between checks of a job whose turn is over while no other job waits.
     private static let indulgence = Duration.seconds(1)
 
     private let state = Mutex(State())
@@ -113,7 +113,7 @@ final class InterruptGate: Sendable {
     private let watchdog: Watchdog
     private let isWanted: @Sendable () -> Bool
 
-    /// - Parameter isWanted: whether others wait for the connection.
+    /// - Parameter isWanted: returns whether other jobs wait for the connection.
     init(_ interrupter: Interrupter, watchdog: Watchdog, isWanted: @escaping @Sendable () -> Bool = { false }) {
         self.interrupter = interrupter
         self.watchdog = watchdog
@@ -121,18 +121,18 @@ final class InterruptGate: Sendable {
         watchdog.watch(self)
     }
 
-    /// The owner of the connection begins with a job, or goes on with it.
-    /// - Parameter turn: how long the job may keep the connection when others wait for it; nil: as long as it needs.
+    /// Marks the start or resumption of a job on the connection.
+    /// - Parameter turn: how long the job may keep the connection while others wait; nil for no limit.
     func enter(_ job: JobID, turn: Duration? = nil) {
         state.withLock { state in
             if state.job == job { return }
-            precondition(state.job == nil, "a connection was given a second job while one ran")
+            precondition(state.job == nil, "a connection was given a second job while one was running")
             state = State(job: job, turn: turn, evicted: state.evicted)
         }
     }
 
-    /// The owner of the connection is about to call SQLite, which may take this long; nil: as long as it likes.
-    /// - Parameter text: the statement that begins; nil: what ran goes on.
+    /// Sets the time limit for the next call into SQLite; nil for no limit.
+    /// - Parameter text: the statement that starts; nil if the current one continues.
     func allow(_ duration: Duration?, for text: String? = nil) {
         let deadline = duration.map { Instant.now + $0 }
         let sooner = state.withLock { state -> Instant? in
@@ -140,20 +140,20 @@ final class InterruptGate: Sendable {
             state.deadline = state.isDoomed ? .now : deadline
             if let text { state.text = text }
             if let turn = state.turn.take() { state.turnEnds = .now + turn }
-            // A deadline that only moves forward needs no look: the watchdog finds it when it wakes for the old one.
+            // A later deadline needs no wakeup: the watchdog sees it when it wakes for the old one.
             guard let after = state.due else { return nil }
             return before.map { after < $0 } ?? true ? after : nil
         }
         if let sooner { watchdog.look(at: sooner) }
     }
 
-    /// The job is over; what is still on its way to interrupt it comes too late.
+    /// Marks the end of the job. Pending interrupts no longer apply.
     func leave() { state.withLock { $0 = State(evicted: $0.evicted) } }
 
-    /// True when the job was the last that had to end because others waited.
+    /// Whether `job` was the last one to be interrupted because others waited.
     func hasEvicted(_ job: JobID) -> Bool { state.withLock { $0.evicted == job } }
 
-    /// Interrupts `job` if it is what runs.
+    /// Interrupts `job` if it is running.
     func interrupt(_ job: JobID) {
         let runs = state.withLock { state in
             guard state.job == job else { return false }
@@ -164,14 +164,14 @@ final class InterruptGate: Sendable {
         if runs { watchdog.look(at: .now) }
     }
 
-    /// Interrupts whatever runs.
+    /// Interrupts the running job, if any.
     func interruptAny() {
         if let job = state.withLock({ $0.job }) { interrupt(job) }
     }
 
-    /// Interrupts the job if its deadline passed; gives the next moment at which to look, if any.
+    /// Interrupts the job if its deadline has passed. Returns the time of the next check, if any.
     fileprivate func fire(now: Instant) -> Instant? {
-        // Not under the lock: who asks for the connection holds that of the queue, and takes this one after it.
+        // Outside the lock, to keep the lock order: a requester holds the queue's lock and then takes this one.
         let isWanted = isWanted()
         return state.withLock { state in
             guard let job = state.job, let due = state.due else { return nil }
@@ -184,7 +184,7 @@ final class InterruptGate: Sendable {
                 state.evicted = job
             }
             state.turnEnds = nil
-            // Under the lock, so that `leave` cannot come in between.
+            // Under the lock, so that `leave` cannot intervene.
             interrupter.interrupt()
             state.isDoomed = true
             state.toldAt = state.toldAt ?? now
@@ -193,16 +193,16 @@ final class InterruptGate: Sendable {
         }
     }
 
-    /// The statement that was told to end before an instant, and how long ago; nil when there is none.
+    /// The running statement and the time since its interrupt, if that was before `instant`.
     fileprivate func overdue(since instant: Instant) -> (text: String, time: Duration)? {
         state.withLock { state in
             guard let toldAt = state.toldAt, toldAt <= instant else { return nil }
-            let text = state.text ?? "work of the agent's own"
+            let text = state.text ?? "internal work of the agent"
             return (text.utf8.count > Self.shownText ? String(text.prefix(Self.shownText)) + "…" : text, .now - toldAt)
         }
     }
 
-    /// The same, once for each job.
+    /// Like `overdue`, but returns the text only once per job.
     fileprivate func takeReport(since instant: Instant) -> String? {
         guard let overdue = overdue(since: instant) else { return nil }
         return state.withLock { state in
@@ -213,11 +213,11 @@ final class InterruptGate: Sendable {
     }
 }
 
-/// Tells the jobs of the storage threads apart.
+/// Identifies a job of the writer or a reader.
 struct JobID: Hashable, Sendable {
     let number: UInt64
 
-    /// A number that no other job of this process has.
+    /// Returns an ID that is unique within this process.
     static func next() -> JobID { JobID(number: counter.wrappingAdd(1, ordering: .relaxed).newValue) }
 
     private static let counter = Atomic<UInt64>(0)

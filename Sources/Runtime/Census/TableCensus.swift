@@ -3,34 +3,34 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// Knows how many rows and bytes the tables have, without making anybody wait for it.
+/// Maintains the row count and size of each table in the background, so that requests for statistics do not wait for a scan.
 ///
-/// Rows are counted once, and follow the commits from then on. A table is looked at again only when somebody asks, it has changed, and
-/// enough time has passed that all looking together takes a five-hundredth of one processor. Its thread is there meanwhile only.
+/// Rows are counted once and then tracked from commits. A table is scanned again only if statistics are requested, it has changed, and
+/// enough time has passed to keep all scans within 0.2 % of one CPU. The thread exists only during a scan.
 final class TableCensus: Sendable {
     enum Limits {
-        /// Between two looks at a table, at least.
+        /// The minimum interval between two scans of a table.
         static let rest = Duration.seconds(10)
-        /// Before a table that takes several steps is counted again, where nothing was written while it was.
+        /// The interval before a large table is recounted, if it was not written to during its last count.
         static let longRest = Duration.seconds(86_400)
-        /// So many times as long as counting, or measuring, has taken lies before the next time.
+        /// The interval before the next count or measurement, as a multiple of the time that the last one took.
         static let restFactor = 1_000
-        /// So many times as long as a step has taken lies before the next one: the log can begin anew, and the disk serve others.
+        /// The pause after a step, as a multiple of its duration. It lets the WAL restart and leaves the disk to others.
         static let pauseFactor = 4
-        /// Steps follow each other at once until they have taken so long.
+        /// Steps run without a pause until they add up to this.
         static let stretch = Duration.milliseconds(5)
-        /// Whoever is the first to ask for a table waits so long: small ones are known then.
+        /// How long the first request for a table waits, which is enough for small tables.
         static let patience = Duration.milliseconds(100)
     }
 
-    /// What a look has found, and how the table was then.
+    /// The result of a scan, with the table's activity counters at that time.
     private struct Finding: Sendable {
-        /// Nil: it has failed.
+        /// Nil if the scan failed.
         var value: UInt64?
         var table: TableActivity.Entry
         var at: Instant
         var cost: Duration
-        /// Of a count that is dear and exact, which the commits keep right.
+        /// True for an expensive, exact count, which commits then keep up to date.
         var isLasting = false
     }
 
@@ -61,7 +61,7 @@ final class TableCensus: Sendable {
     private struct State: Sendable {
         var known: [String: Known] = [:]
         var rates: ChangeRates
-        /// Completed when the thread has closed its connection; nil while there is none.
+        /// Completed when the thread has closed its connection; nil while no thread runs.
         var round: OneShot<Void>?
         var isStopping = false
         var looks = 0
@@ -84,18 +84,18 @@ final class TableCensus: Sendable {
         state = Monitor(State(rates: ChangeRates(start: .now)))
     }
 
-    /// Where the database is, links followed.
+    /// The database's location, with symbolic links resolved.
     var location: StoreLocation { source.place }
 
-    /// How often a table was counted or measured.
+    /// The number of counts and measurements so far.
     var looks: Int { state.withLock { $0.looks } }
 
-    /// The thread is not there.
+    /// True while no scan is running.
     var isIdle: Bool { state.withLock { $0.round == nil } }
 
     private var entries: [TableActivity.Entry] { source.activity?.tables(now: wallClock()) ?? [] }
 
-    /// As they are known; what is due is looked at for whoever asks next.
+    /// Returns the current statistics, and starts the scans that are due for later callers.
     func tables() async -> [NodeReading.Table] {
         if let first = beginRound() { _ = await first.wait(atMost: Limits.patience) }
         let entries = entries
@@ -117,7 +117,7 @@ final class TableCensus: Sendable {
         }
     }
 
-    /// Starts the thread if something is due. Returns its end where that is worth waiting for.
+    /// Starts the thread if a scan is due. Returns its completion if some table has no count yet.
     private func beginRound() -> OneShot<Void>? {
         let (entries, now) = (entries, Instant.now)
         return state.withLock { state -> OneShot<Void>? in
@@ -125,7 +125,7 @@ final class TableCensus: Sendable {
             let known = entries.map { entry in state.known[entry.name].flatMap { $0.rows?.table.life == entry.life ? $0 : nil } ?? Known() }
             state.known = Dictionary(zip(entries.map(\.name), known)) { first, _ in first }
             let crowd = zip(entries, known).count { $1.hasOldRows($0) || $1.hasOldBytes($0) }
-            // Tables that change share the time.
+            // All changed tables share the CPU budget.
             func isDue(_ last: Finding?) -> Bool {
                 last.map { now - $0.at >= max($0.isLasting ? Limits.longRest : rest, $0.cost * restFactor * crowd) } ?? true
             }
@@ -149,7 +149,7 @@ final class TableCensus: Sendable {
 
     // MARK: The thread
 
-    /// A table on its way through a round.
+    /// The progress of one table within a round.
     private struct Work {
         let job: Job
         var table: TableActivity.Entry?
@@ -159,9 +159,9 @@ final class TableCensus: Sendable {
         let began = Instant.now
     }
 
-    /// Tables take steps in turn, so that small ones do not wait for a large one.
+    /// Tables advance in turn, so that small ones do not wait for a large one.
     private func run(_ jobs: [Job]) {
-        // Without descriptors or memory; the next to ask tries again.
+        // Fails without descriptors or memory. The next request retries.
         guard let surveyor = try? source.makeSurveyor() else { return }
         defer { surveyor.close() }
         var pace = Pace(state: state)
@@ -174,7 +174,7 @@ final class TableCensus: Sendable {
                 work.table = table
                 if work.job.counts {
                     let (isGoing, took) = pace.step { (try? surveyor.advance(&work.count, of: table)) != nil }
-                    // Where the disk is read, the processor's time says little.
+                    // CPU time understates the cost of a scan that reads from disk, so use elapsed time.
                     (work.cost, work.steps) = (work.steps == 0 ? took : Instant.now - work.began, work.steps + 1)
                     guard !pace.isStopped else { return }
                     if isGoing, !work.count.isComplete {
@@ -194,7 +194,7 @@ final class TableCensus: Sendable {
         let after = entries.first { $0.name == before.name && $0.life == before.life } ?? before
         state.withLock { state in
             var finding = Finding(value: rows, table: before, at: .now, cost: cost)
-            // Nobody knows which of the rows that came meanwhile were counted, and what is known has seen them all.
+            // Rows written during the count may or may not be in it, whereas the tracked count includes them all.
             let doubt = after.sums.changes &- before.sums.changes
             finding.isLasting = isLarge && rows != nil && doubt == 0
             if let rows, let followed = state.known[before.name]?.rows(of: before), max(rows, followed) - min(rows, followed) <= doubt {
@@ -221,7 +221,7 @@ final class TableCensus: Sendable {
         }
     }
 
-    /// Pauses between steps.
+    /// Inserts the pauses between steps.
     private struct Pace {
         let state: Monitor<State>
         private(set) var isStopped = false
@@ -229,7 +229,7 @@ final class TableCensus: Sendable {
 
         init(state: Monitor<State>) { self.state = state }
 
-        /// - Returns: with the result, the processor's time that it took.
+        /// - Returns: the result and the CPU time that the step took.
         mutating func step<Result>(_ body: () -> Result) -> (Result, Duration) {
             let (began, worked) = (Instant.now, Instant.ofThread)
             let result = body()
@@ -243,7 +243,7 @@ final class TableCensus: Sendable {
         }
     }
 
-    /// Nothing is looked at any more. False when the connection is not closed within `duration`.
+    /// Stops scanning. Returns false if the connection is not closed within `duration`.
     func close(atMost duration: Duration) async -> Bool {
         let round = state.withLockBroadcasting { state in
             state.isStopping = true

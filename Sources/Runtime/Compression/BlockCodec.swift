@@ -1,15 +1,15 @@
 import CZstd
 import PatinaProtocol
 
-/// Compresses bytes to the content of one compressed block of zstd (RFC 8878, section 3.1.1.3), and back.
+/// Compresses bytes into the payload of one zstd compressed block (RFC 8878, section 3.1.1.3), and back.
 ///
-/// The headers of frame and block would be an eighth of a compressed row and say nothing that the receiver does not know, so they are
-/// taken off here and put on again there. That also leaves a peer no way to ask for a window or for memory: a block is at most 128 KiB.
-/// Nothing is allocated before it is needed. What a method returns holds until the next call.
+/// The frame and block headers would be an eighth of a compressed row and carry no information, so the sender strips them and the receiver
+/// restores them. This also keeps a peer from requesting a large window: a block is at most 128 KiB. Memory is allocated on first use. A
+/// returned buffer is valid until the next call.
 final class BlockCodec {
     struct Block {
         let bytes: UnsafeRawBufferPointer
-        /// Its content has `PackedDigits`.
+        /// The content was transformed by `PackedDigits` before compression.
         let isPacked: Bool
     }
 
@@ -31,10 +31,10 @@ final class BlockCodec {
         memory?.deallocate()
     }
 
-    /// The header of the last block of a frame, compressed, of so many bytes.
+    /// The header of a frame's last block, of type compressed, with `count` bytes.
     private static func blockHeader(_ count: Int) -> Int { count << 3 | 0b101 }
 
-    /// Room for a frame, then for its content.
+    /// Scratch memory: space for a frame, followed by space for its content.
     private var room: UnsafeMutableRawBufferPointer {
         if let memory { return memory }
         let new = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.frameBytes + CompressionLimits.pieceBytes, alignment: 16)
@@ -44,13 +44,13 @@ final class BlockCodec {
 
     private var content: UnsafeMutableRawBufferPointer { UnsafeMutableRawBufferPointer(rebasing: room[Self.frameBytes...]) }
 
-    /// Nil when the bytes, at most `CompressionLimits.pieceBytes`, do not get fewer.
+    /// Compresses at most `CompressionLimits.pieceBytes`. Returns nil if the result would not be smaller.
     ///
-    /// - Parameter packing: the receiver reads packed digits.
+    /// - Parameter packing: the receiver supports packed digits.
     func compress(_ bytes: ArraySlice<UInt8>, with dictionary: CompressionDictionary?, packing: Bool) -> Block? {
-        precondition(bytes.count <= CompressionLimits.pieceBytes, "what is compressed together fits a piece")
+        precondition(bytes.count <= CompressionLimits.pieceBytes, "the input must fit one piece")
         return bytes.withUnsafeBytes { bytes in
-            // Of digits alone, packing leaves nothing that zstd would make a compressed block of.
+            // If the input is only digits, zstd cannot compress the packed form, so fall through.
             if packing, let packed = PackedDigits.pack(bytes, into: content), let block = compress(packed, with: dictionary) {
                 return Block(bytes: block, isPacked: true)
             }
@@ -79,13 +79,13 @@ final class BlockCodec {
         return UnsafeRawBufferPointer(rebasing: frame[Self.headerBytes..<count])
     }
 
-    /// - Throws: when the bytes are no block, or one of more than `CompressionLimits.pieceBytes`.
+    /// - Throws: if the bytes are not a valid block, or expand to more than `CompressionLimits.pieceBytes`.
     func decompress(
         _ block: ArraySlice<UInt8>, with dictionary: CompressionDictionary?, isPacked: Bool
     ) throws(MalformedInput) -> UnsafeRawBufferPointer {
         guard (1...CompressionLimits.pieceBytes).contains(block.count) else { throw MalformedInput("a block of \(block.count) bytes") }
         if decompressor == nil { decompressor = ZSTD_createDCtx() }
-        guard let decompressor else { throw MalformedInput("there is no memory to read it") }
+        guard let decompressor else { throw MalformedInput("out of memory while decompressing") }
         let (frame, content) = (room, content)
         Self.frameHeader.withUnsafeBytes { frame.copyMemory(from: $0) }
         for place in 0..<3 { frame[6 + place] = UInt8(truncatingIfNeeded: Self.blockHeader(block.count) >> (8 * place)) }

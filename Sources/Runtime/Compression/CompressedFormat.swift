@@ -1,16 +1,16 @@
 import PatinaProtocol
 
-/// Compressed messages and sessions as bytes: `docs/internals/compression.md`, "On the wire".
+/// Encodes and decodes compressed messages and session streams. The wire format is in `docs/internals/compression.md`.
 struct CompressedFormat {
-    /// Kinds of envelopes. They are the business of the driver: no node sees them.
+    /// Envelope kinds for compression. The driver consumes them, so the node never sees them.
     enum Kind: UInt8 {
-        /// A broadcast message, or a direction of a session, in pieces.
+        /// A broadcast message, or one direction of a session, as a sequence of pieces.
         case pieces = 16
-        /// A broadcast message as one block, behind the number of its dictionary.
+        /// A broadcast message as a dictionary number and one block.
         case block = 17
         /// A `DictionaryWord`.
         case word = 18
-        /// The first bytes of a broadcast message as they are, then the rest as `pieces` or a block.
+        /// A broadcast message as an uncompressed prefix, followed by `pieces` or a block.
         case headed = 19
         /// As `block`, with `PackedDigits`.
         case packedBlock = 20
@@ -18,16 +18,16 @@ struct CompressedFormat {
 
     enum Piece {
         case content([UInt8])
-        /// Of a session: its writer reads pieces with this dictionary until the session ends.
+        /// In a session: the sender can read pieces that use this dictionary, until the session ends.
         case mention(Fingerprint)
     }
 
     private static let pieceHeaderBytes = 3
-    /// In that header: the content of its block has `PackedDigits`.
+    /// A flag in a piece header: the block's content uses `PackedDigits`.
     private static let packedPiece = 1 << 23
-    /// In that header: its block needs the dictionary that the reader has mentioned.
+    /// A flag in a piece header: the block uses the dictionary that the receiver mentioned.
     private static let dictionaryPiece = 1 << 22
-    /// The whole header of a mention, which no other piece has.
+    /// The complete header of a mention. No other piece has this value.
     private static let mentionHeader = dictionaryPiece | 16 << 1
 
     private let codec: BlockCodec
@@ -39,10 +39,10 @@ struct CompressedFormat {
         prefix = Envelope(cluster: cluster, kind: .broadcast).writer().bytes.dropLast()
     }
 
-    /// The kind in the envelope that the bytes begin with; nil unless that is of our version and cluster.
+    /// The kind of the envelope at the start of `bytes`; nil unless its wire version and cluster are ours.
     func kind(of bytes: [UInt8]) -> UInt8? { bytes.count >= Envelope.overhead && bytes.starts(with: prefix) ? bytes[prefix.count] : nil }
 
-    /// With room for `capacity` bytes behind it.
+    /// Returns an envelope with capacity for `capacity` more bytes.
     func envelope(_ kind: UInt8, capacity: Int = 0) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: Envelope.overhead + capacity) { buffer, filled in
             for place in prefix.indices { buffer[place] = prefix[place] }
@@ -53,9 +53,9 @@ struct CompressedFormat {
 
     // MARK: Messages
 
-    /// The broadcast message with this body, compressed; nil when it does not get shorter. A long one has no use for a dictionary.
+    /// Returns the compressed broadcast message for a body; nil if it would not be smaller. A long body does not use the dictionary.
     ///
-    /// - Parameter packing: the receiver reads packed digits.
+    /// - Parameter packing: the receiver supports packed digits.
     func compress(_ body: ArraySlice<UInt8>, with dictionary: CompressionDictionary?, packing: Bool) -> [UInt8]? {
         var result: [UInt8]
         if let dictionary, body.count <= CompressionLimits.pieceBytes {
@@ -70,7 +70,7 @@ struct CompressedFormat {
         return result.count < Envelope.overhead + body.count ? result : nil
     }
 
-    /// What `compress` has given, for a body that begins with `head` besides: at most `CompressionLimits.headBytes`.
+    /// Prepends an uncompressed `head` of at most `CompressionLimits.headBytes` to a result of `compress`.
     func put(_ head: ArraySlice<UInt8>, before compressed: [UInt8]) -> [UInt8] {
         var result = envelope(Kind.headed.rawValue, capacity: head.count + compressed.count)
         // Its length is a varint of one byte.
@@ -80,9 +80,9 @@ struct CompressedFormat {
         return result
     }
 
-    /// The broadcast message that a compressed one stands for; nil when `dictionary` has none of the number that it names.
+    /// Returns the original broadcast message; nil if `dictionary` does not have the dictionary that it needs.
     ///
-    /// - Throws: when the bytes are malformed, or stand for more than `limit`.
+    /// - Throws: if the bytes are malformed, or expand to more than `limit`.
     func decompress(_ bytes: [UInt8], limit: Int, dictionary: (UInt32) -> CompressionDictionary?) throws(MalformedInput) -> [UInt8]? {
         var reader = ByteReader(bytes.dropFirst(prefix.count))
         var kind = try reader.readByte()
@@ -106,18 +106,17 @@ struct CompressedFormat {
                 guard result.count + piece.count <= limit else { throw MalformedInput("more than \(limit) bytes") }
                 result += piece
             }
-            guard rest.isEmpty else { throw MalformedInput("truncated: the last piece is not whole") }
-        case .word, .headed, nil: throw MalformedInput("kind \(kind) behind a head")
+            guard rest.isEmpty else { throw MalformedInput("truncated: the last piece is incomplete") }
+        case .word, .headed, nil: throw MalformedInput("unexpected kind \(kind) after an uncompressed prefix")
         }
         return result
     }
 
     // MARK: Pieces
 
-    /// Each piece is compressed by itself, so that neither end keeps a window for a session.
+    /// Compresses each piece independently, so that neither end keeps a zstd window per session.
     ///
-    /// - Parameters:
-    ///   - dictionary: one that the reader has mentioned.
+    /// - Parameter dictionary: a dictionary that the receiver has mentioned.
     func writePieces(
         of bytes: ArraySlice<UInt8>, with dictionary: CompressionDictionary? = nil, packing: Bool, to result: inout [UInt8]
     ) {
@@ -153,7 +152,7 @@ struct CompressedFormat {
         for place in 0..<pieceHeaderBytes { result.append(UInt8(truncatingIfNeeded: header >> (8 * place))) }
     }
 
-    /// Takes the first piece off; nil when it is not whole yet.
+    /// Removes and decodes the first piece; nil if it is still incomplete.
     ///
     /// - Parameter mentioned: the dictionary that this end has mentioned.
     func readPiece(from rest: inout ArraySlice<UInt8>, mentioned: CompressionDictionary? = nil) throws(MalformedInput) -> Piece? {
@@ -172,7 +171,7 @@ struct CompressedFormat {
         }
         guard isBlock else { return .content(Array(piece)) }
         let needsDictionary = marks & Self.dictionaryPiece != 0
-        guard !needsDictionary || mentioned != nil else { throw MalformedInput("a piece for a dictionary, and none was mentioned") }
+        guard !needsDictionary || mentioned != nil else { throw MalformedInput("a piece needs a dictionary, but none was mentioned") }
         let content = try codec.decompress(piece, with: needsDictionary ? mentioned : nil, isPacked: marks & Self.packedPiece != 0)
         return .content(Array(content))
     }

@@ -1,24 +1,24 @@
 import PatinaProtocol
 
-/// What the messages of one event were compressed to, so that one which goes to many peers is compressed once.
+/// Caches the compressed messages of one event, so that a message to many peers is compressed once.
 ///
-/// Where each peer is told something of its own before the same long run of chunks, that head goes as it is, and the rest is shared.
+/// Messages that differ only in a short per-peer prefix send that prefix uncompressed and share the rest.
 struct CompressedMessages {
     private struct Entry {
         let body: ArraySlice<UInt8>
         let number: UInt32?
         let packing: Bool
-        /// Of a message with that body; nil when it does not get shorter.
+        /// The compressed message for `body`; nil if compression does not make it smaller.
         let compressed: [UInt8]?
     }
 
     private var entries: [Entry] = []
-    /// How often zstd was at work.
+    /// The number of times zstd ran.
     private(set) var runs = 0
 
     mutating func removeAll() { if !entries.isEmpty { entries.removeAll(keepingCapacity: true) } }
 
-    /// A broadcast message compressed; as it is when it does not get shorter.
+    /// Returns the compressed broadcast message, or the original if compression does not make it smaller.
     mutating func compress(
         _ message: [UInt8], with dictionary: CompressionDictionary?, packing: Bool, in format: CompressedFormat
     ) -> [UInt8] {

@@ -1,18 +1,18 @@
 import PatinaProtocol
 
-/// The directions of sessions that are compressed, or may turn out to be. The transport bounds their number.
+/// The compression state of each direction of the open sync sessions. The transport bounds their number.
 struct CompressedSessions {
     final class Incoming {
         let peer: Address
-        /// False until the envelope is whole.
+        /// False until a complete envelope has shown that the stream is compressed.
         var isInPieces = false
-        /// The node has said its last word to this client, and looks at nothing more that it writes.
+        /// The node has finished its response to this client and ignores further input.
         var isIgnored = false
-        /// A part of the envelope, or of one piece.
+        /// An incomplete envelope or piece.
         var buffer: [UInt8] = []
-        /// The dictionary that this end has mentioned. It is kept here, because the shelf may drop it meanwhile.
+        /// The dictionary that this end mentioned. It is retained here, because the cache may evict it.
         var mentioned: CompressionDictionary?
-        /// The one that the other end has.
+        /// The dictionary that the other end mentioned.
         var theirs: Fingerprint?
 
         init(peer: Address) { self.peer = peer }
@@ -27,36 +27,35 @@ struct CompressedSessions {
     var outgoing: [SessionID: Outgoing] = [:]
 }
 
-/// Each direction of a session says in its envelope whether it is compressed. A client mentions its dictionary, and a server that has
-/// the same answers with it. So nothing is agreed beyond the session, which has to repair what was lost for want of a dictionary.
+/// The envelope of each direction of a session says whether it is compressed. A client mentions its dictionary, and a server that has the
+/// same one uses it. No state outlives the session, because sync must be able to repair messages that were lost for lack of a dictionary.
 extension PeerCompression {
-    /// By either end.
+    /// Registers a session that either end opened.
     func opened(_ session: SessionID, with peer: Address) {
         sessions.incoming[session] = CompressedSessions.Incoming(peer: peer)
         if isEnabled { sessions.outgoing[session] = .unwritten(to: peer) }
     }
 
-    /// This end writes no more.
+    /// This end has finished writing.
     func finished(_ session: SessionID) {
         sessions.outgoing[session] = nil
         guard session.initiator == .peer, let incoming = sessions.incoming[session] else { return }
         (incoming.isIgnored, incoming.buffer) = (true, [])
     }
 
-    /// It was reset, or lost.
+    /// Drops the state of a session that was reset or lost.
     func forget(_ session: SessionID) {
         sessions.incoming[session] = nil
         sessions.outgoing[session] = nil
     }
 
-    /// What the transport is to write for these bytes of the node.
-    ///
+    /// Returns the bytes that the transport sends for the node's `bytes`.
     func encode(_ bytes: [UInt8], in session: SessionID) -> [UInt8] {
         guard isEnabled else { return bytes }
         var sent = bytes
         switch sessions.outgoing[session] {
         case .unwritten(let peer):
-            // A client that compresses reads it too, whichever address it calls from.
+            // A client that compresses can also decompress, whatever address it connects from.
             let reads = peers.reads(at: peer) || sessions.incoming[session]?.isInPieces == true
             sessions.outgoing[session] = nil
             guard reads, format.kind(of: bytes) == MessageKind.sync.rawValue else { break }
@@ -69,7 +68,7 @@ extension PeerCompression {
             mention(in: session, to: &sent)
             let theirs = sessions.incoming[session]?.theirs
             let dictionary = ownDictionary.flatMap { $0.fingerprint == theirs ? $0 : nil }
-            // Every build that mentions one reads packed digits, whichever address it calls from.
+            // Every release that mentions dictionaries supports packed digits.
             format.writePieces(of: bytes[...], with: dictionary, packing: packing || theirs != nil, to: &sent)
         case nil: break
         }
@@ -78,7 +77,7 @@ extension PeerCompression {
         return sent
     }
 
-    /// Once, and not with the greeting: between equal nodes nothing but an audit follows that.
+    /// Mentions the dictionary once, and not with the greeting: between nodes that are in sync, only an audit follows the greeting.
     private func mention(in session: SessionID, to sent: inout [UInt8]) {
         guard session.initiator == .node, let incoming = sessions.incoming[session], incoming.mentioned == nil,
             peers.readsMentions(at: incoming.peer), let dictionary = ownDictionary
@@ -103,7 +102,7 @@ extension PeerCompression {
         }
         var rest = incoming.buffer[...]
         do throws(MalformedInput) {
-            // One after the other, so that few bytes never stand for many in memory, and the node can end the session in between.
+            // Deliver one piece at a time, so that a small input never expands to much memory, and the node can end the session in between.
             while sessions.incoming[session] != nil, let piece = try format.readPiece(from: &rest, mentioned: incoming.mentioned) {
                 switch piece {
                 case .content(let content): if !content.isEmpty { outlet.deliver(.sessionReceived(session, bytes: content)) }

@@ -1,22 +1,22 @@
 import CZstd
 import PatinaProtocol
 
-/// Writes bytes of any number as one frame of zstd, with its checksum: what `zstd -d` reads. For one thread at a time.
+/// Compresses a stream of any length into one zstd frame with a checksum, as `zstd -d` reads it. Not thread-safe.
 package final class StreamCompressor {
     private let context: OpaquePointer
 
     package init() {
-        guard let context = ZSTD_createCCtx() else { preconditionFailure("there is no memory to compress") }
+        guard let context = ZSTD_createCCtx() else { preconditionFailure("out of memory while creating a zstd compressor") }
         ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)
         self.context = context
     }
 
     deinit { ZSTD_freeCCtx(context) }
 
-    /// What is to be written for the next bytes; may be nothing yet.
+    /// Compresses the next bytes, and returns the output so far, which may be empty.
     package func compress(_ bytes: [UInt8]) -> [UInt8] { run(bytes, ZSTD_e_continue) }
 
-    /// What is to be written last.
+    /// Ends the frame, and returns the remaining output.
     package func finish() -> [UInt8] { run([], ZSTD_e_end) }
 
     private func run(_ bytes: [UInt8], _ directive: ZSTD_EndDirective) -> [UInt8] {
@@ -30,21 +30,21 @@ package final class StreamCompressor {
                     left = ZSTD_compressStream2(context, &output, &input, directive)
                     filled = output.pos
                 }
-                precondition(ZSTD_isError(left) == 0, "zstd compresses any bytes, as long as there is memory")
+                precondition(ZSTD_isError(left) == 0, "zstd compression can fail only for lack of memory")
             } while input.pos < input.size || (directive == ZSTD_e_end && left > 0)
         }
         return result
     }
 }
 
-/// Reads a sequence of zstd frames and ignores skippable ones (RFC 8878, section 3.1). For one thread at a time.
+/// Decompresses a sequence of zstd frames and ignores skippable ones (RFC 8878, section 3.1). Not thread-safe.
 package final class StreamDecompressor {
     /// The input is valid, but needs a larger window or a dictionary.
     package struct OverLimit: Error, CustomStringConvertible {
         package let description: String
     }
 
-    /// What a frame with data begins with.
+    /// The magic number of a data frame.
     package static let magic: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
     /// 8 MiB, which is enough for every level up to 19.
     private static let windowBits: Int32 = 23
@@ -59,16 +59,16 @@ package final class StreamDecompressor {
     private let context: OpaquePointer
 
     package init() {
-        guard let context = ZSTD_createDCtx() else { preconditionFailure("there is no memory to decompress") }
+        guard let context = ZSTD_createDCtx() else { preconditionFailure("out of memory while creating a zstd decompressor") }
         ZSTD_DCtx_setParameter(context, ZSTD_d_windowLogMax, Self.windowBits)
         self.context = context
     }
 
     deinit { ZSTD_freeDCtx(context) }
 
-    /// Takes the next bytes, and calls `take` with what they stand for, at most 128 KiB at a time.
+    /// Decompresses the next bytes, and passes the output to `take`, at most 128 KiB at a time.
     ///
-    /// - Throws: `MalformedInput` when they are damaged, `OverLimit` when they need a larger window, and what `take` throws.
+    /// - Throws: `MalformedInput` for corrupted input, `OverLimit` if it needs a larger window, and any error of `take`.
     package func decompress(_ bytes: [UInt8], _ take: ([UInt8]) throws -> Void) throws {
         try bytes.withUnsafeBytes { source in
             var input = ZSTD_inBuffer(src: source.baseAddress, size: source.count, pos: 0)

@@ -1,17 +1,17 @@
 import CZstd
 import PatinaProtocol
 
-/// A dictionary of zstd, ready for use by one thread.
+/// A zstd dictionary, prepared for use by one thread.
 final class CompressionDictionary {
     let bytes: [UInt8]
-    /// Of its bytes. The number that zstd has in them is whatever somebody chose.
+    /// A hash of the bytes. The ID inside a zstd dictionary is arbitrary, so it cannot identify one.
     let fingerprint: Fingerprint
     let forReading: OpaquePointer
     private var written: (level: Int32, handle: OpaquePointer?)?
 
-    /// Nil when the bytes are no dictionary, or more than `CompressionLimits.dictionaryBytes`.
+    /// Fails if the bytes are not a dictionary, or exceed `CompressionLimits.dictionaryBytes`.
     init?(_ bytes: [UInt8]) {
-        // Without its first bytes zstd would take anything for one.
+        // Without the magic number, zstd would accept any bytes as a raw dictionary.
         guard bytes.count <= CompressionLimits.dictionaryBytes, bytes.count > 8, bytes.starts(with: [0x37, 0xA4, 0x30, 0xEC]),
             let handle = ZSTD_createDDict(bytes, bytes.count)
         else { return nil }
@@ -27,10 +27,10 @@ final class CompressionDictionary {
         ZSTD_freeCDict(written?.handle)
     }
 
-    /// What a message names it by.
+    /// The short ID that messages use for this dictionary.
     var number: UInt32 { fingerprint.dictionaryNumber }
 
-    /// Made when it is first needed: most dictionaries are only read with. Nil when zstd cannot write with it.
+    /// Created on first use, because most dictionaries are only used to decompress. Nil if zstd cannot compress with it.
     func forWriting(level: Int32) -> OpaquePointer? {
         if written?.level != level {
             ZSTD_freeCDict(written?.handle)
@@ -39,7 +39,7 @@ final class CompressionDictionary {
         return written?.handle
     }
 
-    /// Gives back the memory that writing takes, which is the most of it.
+    /// Frees the compression tables, which are most of the dictionary's memory.
     func stopWriting() {
         ZSTD_freeCDict(written?.handle)
         written = nil

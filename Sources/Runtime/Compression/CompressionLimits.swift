@@ -1,43 +1,43 @@
-/// Every bound of compression, by name: `docs/internals/compression.md`.
+/// The limits and intervals of peer compression. See `docs/internals/compression.md`.
 enum CompressionLimits {
-    /// Bytes that are compressed together. Less than the 128 KiB of a block of zstd, which newer releases cut in two when it is full.
+    /// The input size of one piece. It is below zstd's 128 KiB block size, because newer zstd releases split a full block in two.
     static let pieceBytes = 127 << 10
-    /// Bytes of a piece on the wire. The node gets nothing of it before all has come, and gives up on a session that brings nothing.
+    /// The size of a piece on the wire. The node sees nothing until a piece is complete, and times out a session that delivers nothing.
     static let sentPieceBytes = 48 << 10
-    /// Bytes of a message or a write below which there is nothing to gain.
+    /// Messages and writes shorter than this are not worth compressing.
     static let leastBytes = 48
-    /// The highest level between nodes. They compress on the event loop, which the levels above would hold up for seconds.
+    /// The highest zstd level between nodes. Compression runs on the event loop, which higher levels would block for seconds.
     static let level = 9
-    /// Messages of one event whose compressed form is kept for their next receiver.
+    /// How many compressed messages of one event are cached for further receivers.
     static let rememberedMessages = 128
-    /// Messages of at least so many bytes share what is compressed when they differ in no more than their first ones.
+    /// Messages of at least this size share their compressed form if they differ only in the first `headBytes`.
     static let sharedBytes = 1 << 10
     static let headBytes = 96
 
-    /// Bytes of any dictionary, and of the rows in one that is trained here; the actors that it has besides.
+    /// The maximum size of any dictionary; the size of the row data in a locally trained one; the number of actor IDs added to that.
     static let dictionaryBytes = 256 << 10
     static let trainedBytes = 96 << 10
     static let trainedActors = 8_192
-    /// Dictionaries that are read from files; those that were trained here or came from peers; those that are asked for at a time.
+    /// The maximum number of dictionaries that are loaded from files; trained or received from peers; requested at one time.
     static let givenDictionaries = 16
     static let learnedDictionaries = 8
     static let wantedDictionaries = 8
-    /// Dictionaries that are sent in a second.
+    /// The rate at which dictionaries are sent.
     static let dictionariesPerSecond: Int64 = 32
-    /// A dictionary that nobody has used for so long may make room for another.
+    /// A dictionary that has been unused for this long may be evicted.
     static let idleDictionary = Duration.seconds(60)
-    /// Until another peer is asked for a dictionary that has not come.
+    /// The timeout before a requested dictionary is requested from another peer.
     static let dictionaryPatience = Duration.seconds(5)
-    /// Until an offer without an answer is repeated: doubled each time.
+    /// The backoff between unanswered offers. It doubles each time.
     static let offerPauses = Duration.seconds(1)...Duration.seconds(64)
 
-    /// Messages that the first dictionary is trained on, and later ones; the bytes of one, and of all.
+    /// The number of samples for the first dictionary and for later ones; the maximum size of one sample and of all.
     static let firstSamples = 256
     static let samples = 2_048
     static let sampleBytes = 4 << 10
     static let allSampleBytes = 768 << 10
-    /// What a node waits before it trains, for each doubling of its place among the members.
+    /// The delay before training, per doubling of the node's rank among the members.
     static let trainingStep = Duration.seconds(3)
-    /// Until messages are collected for a better dictionary: four times as long each time.
+    /// The backoff before samples are collected for a better dictionary. It quadruples each time.
     static let trainingPauses = Duration.seconds(60)...Duration.seconds(3_600)
 }

@@ -1,13 +1,13 @@
 import PatinaProtocol
 
 extension MemberFeatures {
-    /// Reads `PackedDigits` in what is compressed.
+    /// Supports `PackedDigits` in compressed data.
     static let packedDigits = MemberFeatures(rawValue: 1 << 7)
-    /// Reads a client's mention of its dictionary in a session.
+    /// Supports a client's mention of its dictionary in a session.
     static let sessionDictionaries = MemberFeatures(rawValue: 1 << 8)
 }
 
-/// Who reads what is compressed, and with which dictionary, by the addresses that the node sends to.
+/// Tracks, by peer address, which compression features each peer supports and which dictionary it has.
 struct CompressionPeers {
     private struct Known: Equatable {
         let record: MemberRecord
@@ -16,7 +16,7 @@ struct CompressionPeers {
         let readsMentions: Bool
     }
 
-    /// Two members have one address while the former of them is not known to be down.
+    /// Counts the members at one address. Two can share it until the earlier one is known to be down.
     private struct Place {
         var readers = 0
         var others = 0
@@ -26,7 +26,7 @@ struct CompressionPeers {
     }
 
     private struct Agreement {
-        /// The dictionary that the rest is about.
+        /// The dictionary that the other fields refer to.
         var number: UInt32?
         var isThere = false
         var nextOffer = Instant.zero
@@ -34,13 +34,13 @@ struct CompressionPeers {
     }
 
     enum Standing {
-        /// The peer has said that it has the dictionary.
+        /// The peer has confirmed that it has the dictionary.
         case agreed
         case toBeOffered
         case waiting
     }
 
-    /// Those that are present: at most `Limits.members`.
+    /// The live members: at most `Limits.members`.
     private var members: [ActorID: Known] = [:]
     private var places: [Address: Place] = [:]
 
@@ -68,26 +68,26 @@ struct CompressionPeers {
         if member.reads { place.readers += step } else { place.others += step }
         if member.unpacks { place.unpackers += step }
         if member.readsMentions { place.mentionReaders += step }
-        // Another process may be there now, which has no dictionary.
+        // The address may now belong to another process, which lacks the dictionary.
         place.agreement = Agreement()
         places[member.record.address] = place.readers + place.others == 0 ? nil : place
     }
 
     func reads(at address: Address) -> Bool { places[address]?.others == 0 }
 
-    /// Whoever is there reads `PackedDigits`.
+    /// Whether every member at the address supports `PackedDigits`.
     func unpacks(at address: Address) -> Bool { places[address].map { $0.unpackers == $0.readers + $0.others } ?? false }
 
-    /// Whoever is there may be told in a session which dictionary this node has.
+    /// Whether every member at the address supports dictionary mentions in sessions.
     func readsMentions(at address: Address) -> Bool { places[address].map { $0.mentionReaders == $0.readers + $0.others } ?? false }
 
-    /// Those that are present and `own`, ascending.
+    /// The live members and `own`, in ascending order.
     func actors(with own: ActorID) -> [ActorID] { Set(members.keys).union([own]).sorted() }
 
-    /// How many of those who read have a lesser actor.
+    /// The number of members that support compression and have a smaller actor ID.
     func rank(of own: ActorID) -> Int { members.count { $0.value.reads && $0.key < own } }
 
-    /// How it stands with a peer and a dictionary. Whoever is told to offer it does.
+    /// The state of a dictionary's negotiation with a peer. On `toBeOffered` the caller must send an offer.
     mutating func standing(of address: Address, with number: UInt32, now: Instant) -> Standing {
         guard var agreement = places[address]?.agreement else { return .waiting }
         if agreement.number != number { agreement = Agreement(number: number, nextOffer: now) }

@@ -1,20 +1,20 @@
 import PatinaAccess
 import PatinaIO
 
-/// `[gossip.compression]`
+/// The settings of `[gossip.compression]`.
 package struct CompressionSettings: Hashable, Sendable {
-    /// Whether this node compresses what it sends. It reads what others compress in any case.
+    /// Whether this node compresses what it sends. It always accepts compressed data.
     package var isEnabled = false
-    /// Of zstd, 1 to 22; see `CompressionLimits.level`.
+    /// The zstd level, 1 to 22. It is capped at `CompressionLimits.level`.
     package var level = 5
-    /// Where dictionaries are, and the name of the one there to write with.
+    /// The directory of dictionaries, and the name of the one to compress with.
     package var directory: String?
     package var file: String?
 
     package init() {}
 }
 
-/// The dictionaries that an operator has put into a directory.
+/// The dictionaries that an operator supplied in `dict_dir`.
 struct DictionaryFiles: Sendable {
     var chosen: [UInt8]?
     var others: [[UInt8]] = []
@@ -23,25 +23,25 @@ struct DictionaryFiles: Sendable {
 }
 
 extension DictionaryFiles {
-    /// Reads them. A node does well without any, so what is wrong is told to `warn`, a sentence each, and ends nothing.
+    /// Loads the files. A node works without them, so each problem is passed to `warn` and none is fatal.
     init(_ settings: CompressionSettings, warn: (String) -> Void) {
         if settings.directory == nil, settings.file != nil {
-            warn("gossip.compression.dict_file is not used: there is no dict_dir to find it in")
+            warn("gossip.compression.dict_file is ignored because dict_dir is not set")
         }
         let (files, faults) = Self.read(settings)
         for fault in faults {
             switch fault {
-            case .directory(let directory, let reason, _): warn("gossip.compression.dict_dir is not used: \(directory): \(reason)")
+            case .directory(let directory, let reason, _): warn("gossip.compression.dict_dir is ignored: \(directory): \(reason)")
             case .file(let file, let directory):
                 warn(
-                    "gossip.compression.dict_file is not used: \(directory) has no dictionary of zstd named \(file) that can be read "
-                        + "and has at most \(CompressionLimits.dictionaryBytes >> 10) KiB")
+                    "gossip.compression.dict_file is ignored: \(directory) has no readable zstd dictionary named \(file) of at "
+                        + "most \(CompressionLimits.dictionaryBytes >> 10) KiB")
             }
         }
         self = files
     }
 
-    /// Those that can be read, and what is wrong. Blocks.
+    /// Returns the usable dictionaries and the problems found. Blocks.
     static func read(_ settings: CompressionSettings) -> (files: DictionaryFiles, faults: [DictionaryFault]) {
         var (files, faults) = (DictionaryFiles(), [DictionaryFault]())
         guard let directory = settings.directory else { return (files, faults) }

@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The dictionaries that a node has, and which it takes besides.
+/// The dictionaries that a node holds, with the policy for accepting and evicting those of peers.
 struct DictionaryShelf {
     struct Named {
         let name: DictionaryName
@@ -9,15 +9,15 @@ struct DictionaryShelf {
 
     private struct Learned {
         let dictionary: CompressionDictionary
-        /// Whose operator chose it; nil for a trained one.
+        /// The node whose operator supplied it; nil for a trained dictionary.
         let owner: ActorID?
         var usedAt: Instant
     }
 
-    /// The greatest of the trained ones that were heard of. Nodes that do not compress keep it too, and tell those of it who offer a
-    /// lesser one: else each group of compressing nodes among them would have its own.
+    /// The highest-ranked trained dictionary seen so far. Nodes that do not compress also keep it and offer it to peers that have a lower
+    /// one. Otherwise separate groups of compressing nodes would each use their own.
     private(set) var best: Named?
-    /// The one that the operator chose to write with.
+    /// The dictionary that the operator chose to compress with.
     private(set) var chosen: Named?
     private var given: [CompressionDictionary] = []
     private var learned: [Learned] = []
@@ -25,7 +25,7 @@ struct DictionaryShelf {
 
     init(_ files: DictionaryFiles) { replace(files) }
 
-    /// Puts these in place of the operator's. A peer that writes with one that is gone is told so, and offers it.
+    /// Replaces the operator's dictionaries. A peer that still uses a removed one is told so, and then offers it.
     mutating func replace(_ files: DictionaryFiles) {
         let chosen = files.chosen.flatMap(CompressionDictionary.init)
         self.chosen = chosen.map { Named(name: DictionaryName(fingerprint: $0.fingerprint, epoch: 0), dictionary: $0) }
@@ -33,19 +33,19 @@ struct DictionaryShelf {
         if let name = best?.name, !learned.contains(where: { $0.dictionary.fingerprint == name.fingerprint }) { best = nil }
     }
 
-    /// The one to write with.
+    /// The dictionary to compress with.
     var own: Named? { chosen ?? best }
 
     var count: Int { given.count + learned.count }
 
-    /// The dictionary that a message names.
+    /// Looks up the dictionary that a message names, and marks it as used.
     mutating func use(_ number: UInt32, now: Instant) -> CompressionDictionary? {
         guard let place = learned.firstIndex(where: { $0.dictionary.number == number }) else { return given.first { $0.number == number } }
         learned[place].usedAt = now
         return learned[place].dictionary
     }
 
-    /// Whether it is here. It becomes the best one if it is.
+    /// Whether the dictionary is present. If it outranks `best`, it replaces it.
     mutating func has(_ name: DictionaryName, now: Instant) -> Bool {
         guard let found = use(name.fingerprint.dictionaryNumber, now: now), found.fingerprint == name.fingerprint else { return false }
         if isBetter(name) {
@@ -55,7 +55,7 @@ struct DictionaryShelf {
         return true
     }
 
-    /// Whether to ask for one that is offered and not here. Many peers offer the same at once, and one is asked.
+    /// Whether to request an offered dictionary that is missing. Many peers offer the same one, and only one is asked.
     mutating func wants(_ name: DictionaryName, of peer: ActorID, now: Instant) -> Bool {
         wanted.removeAll { $0.until <= now }
         guard wanted.count < CompressionLimits.wantedDictionaries, !wanted.contains(where: { $0.name == name }),
@@ -65,14 +65,14 @@ struct DictionaryShelf {
         return true
     }
 
-    /// Takes one that a peer has sent or that was trained here, if there is use and room for it. Tells whether it is here then.
+    /// Adds a received or locally trained dictionary, if it is useful and there is space. Returns whether it is present afterwards.
     ///
-    /// - Throws: when the bytes are no dictionary, or another than the name says.
+    /// - Throws: if the bytes are not a dictionary, or do not match `name`.
     mutating func take(_ bytes: ArraySlice<UInt8>, as name: DictionaryName, of peer: ActorID, now: Instant) throws(MalformedInput) -> Bool {
         if has(name, now: now) { return true }
         guard let place = place(for: name, of: peer, now: now) else { return false }
         guard let dictionary = CompressionDictionary(Array(bytes)), dictionary.fingerprint == name.fingerprint else {
-            throw MalformedInput("a dictionary that is none, or not the one that it is said to be")
+            throw MalformedInput("a dictionary that is invalid or does not match its fingerprint")
         }
         wanted.removeAll { $0.name == name }
         let entry = Learned(dictionary: dictionary, owner: name.isTrained ? nil : peer, usedAt: now)
@@ -82,10 +82,10 @@ struct DictionaryShelf {
 
     private func isBetter(_ name: DictionaryName) -> Bool { name.isTrained && best.map { $0.name < name } ?? true }
 
-    /// Where in `learned` a new one goes; nil: nowhere.
+    /// The index in `learned` for a new dictionary; nil if it is not accepted.
     ///
-    /// One that is in use gives way to a better one only, which its users will take too. Otherwise more dictionaries than there is room
-    /// for would push each other out for ever, and each time a message would be lost.
+    /// A dictionary in use is evicted only for a better one, which its users will adopt too. Otherwise surplus dictionaries would evict
+    /// each other indefinitely, losing a message each time.
     private func place(for name: DictionaryName, of peer: ActorID, now: Instant) -> Int? {
         let number = name.fingerprint.dictionaryNumber
         guard !name.isTrained || isBetter(name), !given.contains(where: { $0.number == number }),

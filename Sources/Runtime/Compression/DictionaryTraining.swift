@@ -1,18 +1,18 @@
 import CZstd
 import PatinaProtocol
 
-/// Makes a dictionary of messages. Takes a tenth of a second or so: no work for an event loop.
+/// Trains a zstd dictionary on sample messages. It takes about 100 ms, so it must not run on an event loop.
 struct DictionaryTraining: Sendable {
-    /// Bodies of broadcast messages, in the order in which they came.
+    /// Bodies of broadcast messages, in arrival order.
     var samples: [[UInt8]]
-    /// Who may write, ascending.
+    /// The actors that may write, in ascending order.
     var actors: [ActorID] = []
-    /// The dictionary that is used now.
+    /// The dictionary currently in use.
     var rival: [UInt8]?
     var level: Int
 
-    /// Nil unless the new one saves a twentieth of what is sent now, on the last messages, which it has not seen: every node has to be
-    /// sent it. For the same reason it has the actors only where those save another twentieth.
+    /// Returns the new dictionary only if it saves 5 % over the current one on held-out samples, because it must be sent to every node. For
+    /// the same reason the actor IDs are included only if they save another 5 %.
     func run() -> [UInt8]? {
         let (seen, unseen) = (samples.dropLast(samples.count / 8).map(Self.packed)[...], samples.suffix(samples.count / 8))
         guard let trained = train(on: seen) else { return nil }
@@ -21,12 +21,12 @@ struct DictionaryTraining: Sendable {
             unseen.reduce(0) { $0 + (codec.compress($1[...], with: dictionary, packing: true)?.bytes.count ?? $1.count) }
         }
         func beats(_ one: CompressionDictionary, _ other: CompressionDictionary?) -> Bool { cost(one) * 20 < cost(other) * 19 }
-        // The trainer takes its content from the first three quarters, so the last one shows what other rows leave to be coded.
+        // The trainer takes its content from the first three quarters, so the last quarter gives unbiased entropy tables.
         let best = addActors(to: trained, codesFor: seen.suffix(seen.count / 4)).flatMap { beats($0, trained) ? $0 : nil } ?? trained
         return beats(best, rival.flatMap(CompressionDictionary.init)) ? best.bytes : nil
     }
 
-    /// As zstd will see it. Builds that pack no digits can use such a dictionary too.
+    /// The sample as zstd will see it. Releases without packed digits can still use the resulting dictionary.
     private static func packed(_ sample: [UInt8]) -> [UInt8] {
         withUnsafeTemporaryAllocation(byteCount: sample.count, alignment: 1) { room in
             sample.withUnsafeBytes { PackedDigits.pack($0, into: room).map(Array.init) } ?? sample
@@ -40,11 +40,12 @@ struct DictionaryTraining: Sendable {
         return ZDICT_isError(count) == 0 ? CompressionDictionary(Array(bytes.prefix(count))) : nil
     }
 
-    /// Every chunk names its actor by 16 random bytes. The trainer keeps whole rows, and so has room for a few hundred actors only.
+    /// Adds the actor IDs to a dictionary. Every chunk contains its actor's 16 random bytes, but the trainer keeps whole rows and so covers
+    /// only a few hundred actors.
     private func addActors(to trained: CompressionDictionary, codesFor samples: ArraySlice<[UInt8]>) -> CompressionDictionary? {
         let header = ZDICT_getDictHeaderSize(trained.bytes, trained.bytes.count)
         guard !actors.isEmpty, ZDICT_isError(header) == 0 else { return nil }
-        // The rows come last: they are referred to most often, and what is near takes fewer bits.
+        // The rows come last, because they are referenced most often and shorter offsets take fewer bits.
         var content = ByteWriter()
         for actor in actors.prefix(CompressionLimits.trainedActors) { content.write(actor) }
         content.write(contentsOf: trained.bytes.dropFirst(header))
@@ -56,7 +57,8 @@ struct DictionaryTraining: Sendable {
     }
 }
 
-/// Collects the messages that a dictionary is trained on, and says when. Messages drive it: where none flow, nothing is to be gained.
+/// Collects sample messages and decides when to train. It is driven by messages and has no timer, since an idle cluster gains nothing from
+/// a dictionary.
 struct DictionarySamples {
     private enum State {
         case resting(until: Instant)
@@ -71,10 +73,10 @@ struct DictionarySamples {
     private var wanted = CompressionLimits.firstSamples
     private var pause = CompressionLimits.trainingPauses.lowerBound
 
-    /// Returns the samples when it is time to train; `rest` must follow.
+    /// Adds a sample, and returns all samples when it is time to train. The caller must then call `rest`.
     ///
-    /// All nodes see the same rows and have enough of them at the same moment. So each waits by the logarithm of its `rank` among the
-    /// members: the first few train, also when only some compress, and the others are given their dictionary meanwhile.
+    /// All nodes see the same rows and have enough samples at the same moment. Each therefore waits in proportion to the logarithm of its
+    /// `rank`. The first few nodes train, even if only some compress, and the others receive their dictionary meanwhile.
     mutating func add(_ body: ArraySlice<UInt8>, now: Instant, rank: () -> Int) -> [[UInt8]]? {
         switch state {
         case .resting(let until): if until <= now { state = .collecting }
@@ -93,9 +95,9 @@ struct DictionarySamples {
         return nil
     }
 
-    /// A training has ended, or there is a new dictionary.
+    /// Starts the backoff after a training, or after a new dictionary arrived.
     mutating func rest(now: Instant) {
-        // Several dictionaries that come one after the other are one occasion.
+        // Several dictionaries in quick succession count as one event.
         if case .resting = state { return }
         state = .resting(until: now + pause)
         pause = min(pause * 4, CompressionLimits.trainingPauses.upperBound)

@@ -1,22 +1,22 @@
 import PatinaProtocol
 
-/// What two nodes say to each other about a dictionary: `docs/internals/compression.md`, "On the wire".
+/// A message of the protocol by which two nodes agree on a dictionary. The wire format is in `docs/internals/compression.md`.
 struct DictionaryWord: Equatable {
     enum Kind: UInt8 {
-        /// "I have this one, and would write with it."
+        /// The sender has this dictionary and wants to compress with it.
         case offer = 1
-        /// "Send it."
+        /// The sender requests the dictionary.
         case want = 2
-        /// Here it is.
+        /// The message contains the dictionary.
         case content = 3
-        /// "I have it."
+        /// The sender confirms that it has the dictionary.
         case have = 4
-        /// "I could not read your message: I lack its dictionary." Names none.
+        /// The sender could not read a message because it lacks the dictionary. No dictionary is named.
         case lack = 5
     }
 
     var kind: Kind
-    /// The address that a message comes from need not be the one that its sender is known by.
+    /// Included because a message's source address may differ from the sender's advertised address.
     var sender: ActorID
     var name = DictionaryName(fingerprint: .zero, epoch: 0)
     var content: ArraySlice<UInt8> = []
@@ -31,7 +31,7 @@ struct DictionaryWord: Equatable {
         return writer.bytes
     }
 
-    /// Nil for a kind of a later build.
+    /// Returns nil for a kind from a newer release.
     static func read(_ bytes: ArraySlice<UInt8>) throws(MalformedInput) -> DictionaryWord? {
         var reader = ByteReader(bytes)
         guard let kind = Kind(rawValue: try reader.readByte()) else { return nil }
@@ -43,10 +43,11 @@ struct DictionaryWord: Equatable {
     }
 }
 
-/// Which dictionary is meant, and where it stands: of those that were trained, all nodes take the greatest.
+/// Identifies and ranks a dictionary. All nodes adopt the highest-ranked trained one.
 struct DictionaryName: Comparable {
     var fingerprint: Fingerprint
-    /// One more than that of the dictionary which it has beaten. 0: an operator chose it for a node, and no other writes with it.
+    /// One more than the epoch of the dictionary that it replaced. 0 means that an operator supplied it, and other nodes do not compress
+    /// with it.
     var epoch: UInt64
 
     var isTrained: Bool { epoch > 0 }

@@ -1,20 +1,20 @@
 import Glibc
 import PatinaProtocol
 
-/// Takes UUIDs and other long runs of hexadecimal digits out of bytes, and puts them behind, two digits to a byte:
-/// `docs/internals/compression.md`, "On the wire".
+/// A transform before compression that moves UUIDs and other long hexadecimal runs to the end of the data, at two digits per byte. The
+/// format is in `docs/internals/compression.md`.
 ///
-/// Ids of tasks, containers and images are random, and much of what zstd leaves of a row. It has one code for digits and all other bytes,
-/// and must refer to the text before an id and to the text behind it separately. Without the id they are one text that it has seen.
+/// The random IDs of tasks, containers and images are much of what remains of a row after zstd. zstd uses one entropy code for digits and
+/// all other bytes, and needs separate matches for the text before and after an ID. Without the ID, that text is one match.
 enum PackedDigits {
-    /// Stands where a run was, before a byte that says its form. No text in UTF-8 has it.
+    /// Replaces a run, and is followed by a form byte. It never occurs in valid UTF-8.
     private static let mark: UInt8 = 0xF8
-    /// A form is the bytes that the digits make, or one of these.
+    /// A form byte is the packed length of the run, or one of these values.
     private static let markItself: UInt8 = 0
     private static let uuid: UInt8 = 1
-    /// Added to a form: the letters are capitals.
+    /// A flag in the form byte: the letters are uppercase.
     private static let capitals: UInt8 = 0x80
-    /// Digits of a run. Shorter ones are mostly numbers, which have their first digits in common.
+    /// The length limits of a run. Shorter runs are mostly numbers, whose common leading digits compress well.
     private static let leastDigits = 12
     private static let mostDigits = 254
     private static let uuidCharacters = 36
@@ -26,9 +26,9 @@ enum PackedDigits {
 
     // MARK: Packing
 
-    /// Nil when there is no run, or the bytes do not get fewer.
+    /// Returns nil if there is no run, or if the result would not be smaller.
     ///
-    /// - Parameter room: at least as long as the bytes. The result is a part of it.
+    /// - Parameter room: a buffer at least as long as `bytes`. The result points into it.
     static func pack(_ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer? {
         var next = run(in: bytes, from: 0)
         guard next != nil, let source = bytes.baseAddress, let target = room.baseAddress else { return nil }
@@ -58,7 +58,7 @@ enum PackedDigits {
         return UnsafeRawBufferPointer(rebasing: room[..<(front + bytes.count - back)])
     }
 
-    /// The first run that begins at `start` or later. Any of them has twelve digits in a row, so most bytes are not looked at.
+    /// Finds the first run at or after `start`. Every run has twelve consecutive digits, so most bytes can be skipped.
     private static func run(in bytes: UnsafeRawBufferPointer, from start: Int) -> Run? {
         var look = start + leastDigits - 1
         while look < bytes.count {
@@ -80,7 +80,7 @@ enum PackedDigits {
             && (0..<uuidCharacters - leastDigits).allSatisfy {
                 isDashOfUUID(at: $0) ? bytes[first + $0] == UInt8(ascii: "-") : isDigit(bytes[first + $0])
             }
-        // The length that stands before a text may look like a digit.
+        // The length prefix of a text value may look like a digit.
         let places = isUUID ? first..<first + uuidCharacters : digits.dropFirst(digits.count & 1)
         var (small, capital): (UInt8, UInt8) = (0, 0)
         for place in places {
@@ -94,8 +94,8 @@ enum PackedDigits {
 
     // MARK: Unpacking
 
-    /// - Returns: a part of `room`.
-    /// - Throws: when the bytes are cut short, or stand for more than there is room.
+    /// - Returns: a prefix of `room`.
+    /// - Throws: if the bytes are truncated, or expand beyond `room`.
     static func unpack(
         _ bytes: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer
     ) throws(MalformedInput) -> UnsafeRawBufferPointer {
@@ -107,7 +107,7 @@ enum PackedDigits {
             (front, written) = (front + plain, written + plain)
             guard front < back else { break }
             guard front + 2 <= back, case let form = bytes[front + 1], case let count = packedBytes(of: form), front + 2 + count <= back
-            else { throw MalformedInput("truncated: packed digits are not whole") }
+            else { throw MalformedInput("truncated: packed digits are incomplete") }
             (front, back) = (front + 2, back - count)
             let (isUUID, start) = (form & ~capitals == uuid, written)
             guard (isUUID ? uuidCharacters : max(1, 2 * count)) <= room.count - written else {
@@ -134,7 +134,7 @@ enum PackedDigits {
 
     private static func isDashOfUUID(at place: Int) -> Bool { place == 8 || place == 13 || place == 18 || place == 23 }
 
-    /// Without a branch on whether it is a letter, which nobody could foresee.
+    /// Avoids a branch between letters and digits, which would be unpredictable.
     private static func isDigit(_ byte: UInt8) -> Bool {
         let place = byte &- UInt8(ascii: "0")
         return place < 64 && (0x007E_0000_007E_03FF as UInt64) &>> UInt64(place) & 1 == 1

@@ -1,22 +1,22 @@
 import PatinaAccess
 import PatinaProtocol
 
-/// What `PeerCompression` needs of a driver.
+/// The operations that `PeerCompression` needs from the driver.
 protocol CompressionOutlet: AnyObject {
-    /// To the transport, as it is.
+    /// Passes a message to the transport unchanged.
     func transmit(_ message: [UInt8], to address: Address)
-    /// To the node.
+    /// Passes an event to the node.
     func deliver(_ event: Event)
-    /// A peer has sent what cannot be read. The session, if it was one, is to be reset.
+    /// Reports malformed input from a peer. The driver must reset the session, if there is one.
     func refuse(_ session: SessionID?, from address: Address, reason: String)
-    /// To be run on another thread; `PeerCompression.trained` takes the result.
+    /// Runs a training on another thread, and passes the result to `PeerCompression.trained`.
     func train(_ training: DictionaryTraining)
 }
 
-/// Stands between a node and its transport: compresses broadcast messages and sessions for members that read them, and opens what others
-/// have compressed. The node knows nothing of it. Reads no clock, and belongs to one thread.
+/// The compression layer between a node and its transport. It compresses broadcast messages and sessions for peers that support it, and
+/// decompresses what peers send. The node is unaware of it. It reads no clock and is confined to one thread.
 ///
-/// What membership says is never compressed: by it a node learns that a peer has come back as a build that does not read this.
+/// Membership messages are never compressed, because they are how a node learns that a peer restarted as a release without compression.
 final class PeerCompression {
     private(set) var format: CompressedFormat
     let isEnabled: Bool
@@ -30,9 +30,9 @@ final class PeerCompression {
     private let messageBytes: Int
     private var shelf: DictionaryShelf
     private var samples = DictionarySamples()
-    /// One message of an event is enough: the others mostly pass on the same rows.
+    /// One sample per event is enough, because its other messages mostly relay the same rows.
     private var hasSampled = false
-    /// While a training runs: what its dictionary has to be better than.
+    /// During a training, the dictionary that the new one has to beat.
     private var rival: DictionaryName?
     private(set) var messages = CompressedMessages()
     private var sendingLimit: RateLimit
@@ -59,15 +59,15 @@ final class PeerCompression {
         return counters
     }
 
-    /// The one that this node writes with.
+    /// The dictionary that this node compresses with.
     var ownDictionary: CompressionDictionary? { shelf.own?.dictionary }
 
     func show(_ changes: MemberChanges) { if isEnabled { peers.show(changes) } }
 
-    /// The operator's dictionaries are others.
+    /// Replaces the operator's dictionaries.
     func replace(_ files: DictionaryFiles) { shelf.replace(files) }
 
-    /// For a node that takes the place of the former one, and has none of its sessions.
+    /// Resets the state for a node that replaces the previous one and has none of its sessions.
     func renew(cluster: UInt16) {
         format = CompressedFormat(cluster: cluster, level: level)
         sessions = CompressedSessions()
@@ -85,7 +85,7 @@ final class PeerCompression {
         outlet.transmit(sent, to: address)
     }
 
-    /// All that the node wanted upon an event is done: no message of it goes to anybody else.
+    /// Clears the message cache once all effects of an event have been performed.
     func forgetMessages() {
         messages.removeAll()
         hasSampled = false
@@ -97,7 +97,7 @@ final class PeerCompression {
         return messages.compress(message, with: dictionary, packing: peers.unpacks(at: address), in: format)
     }
 
-    /// Ours, when the peer has it. Otherwise it is offered now and then.
+    /// This node's dictionary, if the peer has it. Otherwise the dictionary is offered, with backoff.
     private func dictionary(for address: Address, now: Instant) -> CompressionDictionary? {
         guard let own = shelf.own else { return nil }
         switch peers.standing(of: address, with: own.dictionary.number, now: now) {
@@ -116,7 +116,7 @@ final class PeerCompression {
 
     // MARK: In
 
-    /// Takes what the transport says, and gives the node what that means.
+    /// Decompresses a transport event and passes the result to the node.
     func arrived(_ event: Event, now: Instant) {
         switch event {
         case .messageReceived(let sender, let bytes):
@@ -138,7 +138,7 @@ final class PeerCompression {
         outlet.deliver(event)
     }
 
-    /// The message for the node; nil when there is none in these bytes.
+    /// Returns the message for the node; nil if the bytes contain none.
     private func open(_ bytes: [UInt8], from sender: Address, now: Instant) throws(MalformedInput) -> [UInt8]? {
         switch format.kind(of: bytes).flatMap(CompressedFormat.Kind.init) {
         case nil: return bytes
@@ -151,7 +151,7 @@ final class PeerCompression {
         return nil
     }
 
-    /// Answers go back over the connection that brought the word: whoever says one reads them, known as a member or not.
+    /// Replies over the connection that the message came from. Its sender supports this protocol, even if it is not a known member.
     private func hear(_ word: DictionaryWord, from address: Address, now: Instant) throws(MalformedInput) {
         let before = shelf.best?.name
         func answer(_ kind: DictionaryWord.Kind) { say(DictionaryWord(kind: kind, sender: actor, name: word.name), to: address) }
@@ -189,7 +189,7 @@ final class PeerCompression {
             DictionaryTraining(samples: ripe, actors: peers.actors(with: actor), rival: shelf.best?.dictionary.bytes, level: level))
     }
 
-    /// What a training has given. It is dropped when another node was faster.
+    /// Adopts the result of a training, unless a dictionary from another node arrived meanwhile.
     func trained(_ bytes: [UInt8]?, now: Instant) {
         samples.rest(now: now)
         guard rival == shelf.best?.name, let bytes, let dictionary = CompressionDictionary(bytes) else { return }

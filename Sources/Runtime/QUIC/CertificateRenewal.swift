@@ -1,10 +1,10 @@
 import Synchronization
 
 extension QUICSecurity {
-    /// Has the endpoints of this process that were bound with these files take them as they are now, for connections that begin later;
-    /// those that there are go on. Blocks while it reads.
+    /// Reloads the certificate files for every endpoint of this process that uses them. New connections use the new files, and existing
+    /// ones continue. Blocks while it reads.
     ///
-    /// - Throws: `QUICError.file` when one of them cannot be used; all stays as it was then.
+    /// - Throws: `QUICError.file` if a file is unusable. Nothing changes in that case.
     public func renew() throws(QUICError) {
         let identity = try TLSIdentity(self)
         for place in RenewedIdentity.all.withLock({ $0 }) where place.value?.security == self { place.value?.identity = identity }
@@ -16,13 +16,13 @@ extension QUICSecurity {
     }
 }
 
-/// What an endpoint shows and trusts at present.
+/// Holds the current `TLSIdentity` of an endpoint, so that a certificate reload can replace it from another thread.
 final class RenewedIdentity: Sendable {
     struct Reference: Sendable {
         weak var value: RenewedIdentity?
     }
 
-    /// Of all endpoints in this process.
+    /// One entry for each endpoint in this process.
     fileprivate static let all = Mutex<[Reference]>([])
 
     let security: QUICSecurity

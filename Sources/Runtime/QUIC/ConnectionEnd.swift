@@ -1,29 +1,29 @@
 import PatinaProtocol
 
-/// Why a connection is over.
+/// The reason why a QUIC connection ended.
 enum ConnectionEnd {
-    /// The library met an error of this code, most often the peer's.
+    /// ngtcp2 reported this error code, most often because of the peer.
     case failed(CInt)
-    /// This endpoint wants it no more.
+    /// This endpoint closed it, with an application error code and a reason.
     case closed(UInt64, String)
     case closedByPeer
-    /// The peer has forgotten the connection.
+    /// The peer sent a stateless reset.
     case reset
-    /// Nothing came for the idle timeout.
+    /// The idle timeout expired.
     case idle
-    /// The handshake took too long.
+    /// The handshake timed out.
     case unanswered
-    /// The first packet was no beginning of a connection.
+    /// The first packet was not a valid start of a connection.
     case dropped
 }
 
-/// Where packets of a connection ID go.
+/// The destination of packets with a given connection ID.
 enum PacketRoute {
     case open(QUICConnection)
     case closed(ClosedConnection)
 }
 
-/// What is left of a connection for a few round trips: late packets are answered with the close, not with a reset.
+/// A connection in the closing state. For a few round trips, late packets get the CONNECTION_CLOSE packet instead of a stateless reset.
 final class ClosedConnection {
     let remote: Address
     let packet: [UInt8]?
@@ -34,7 +34,7 @@ final class ClosedConnection {
         self.packet = packet
     }
 
-    /// The packet to answer with: after the first, the second, the fourth, the eighth late packet.
+    /// The packet to respond with, after the first, second, fourth, eighth late packet and so on.
     func answer() -> [UInt8]? {
         received += 1
         return received & (received - 1) == 0 ? packet : nil

@@ -3,7 +3,7 @@ import CNgtcp2
 
 /// A QUIC connection ID of at most twenty bytes, as a key of the routing table.
 struct ConnectionID: Hashable, Comparable {
-    /// The length of every connection ID that this endpoint gives out. One constant, because a short header does not carry it.
+    /// The length of every connection ID that this endpoint issues. It is fixed, because a short header does not carry it.
     static let length = 16
 
     private let first: UInt64
@@ -24,7 +24,7 @@ struct ConnectionID: Hashable, Comparable {
 
     init(_ cid: ngtcp2_cid) {
         let made = withUnsafeBytes(of: cid.data) { ConnectionID(UnsafeRawBufferPointer(rebasing: $0[..<min(cid.datalen, 20)])) }
-        guard let made else { preconditionFailure("a slice of at most twenty bytes is a connection ID") }
+        guard let made else { preconditionFailure("a slice of at most twenty bytes must be a valid connection ID") }
         self = made
     }
 
@@ -33,7 +33,7 @@ struct ConnectionID: Hashable, Comparable {
         ConnectionID(randomCID(count: count))
     }
 
-    /// The same ID as the library wants it.
+    /// The ID in ngtcp2's representation.
     var cid: ngtcp2_cid {
         var words = (first, second, third)
         return withUnsafeBytes(of: &words) { words in
@@ -59,7 +59,7 @@ func randomCID(count: Int) -> ngtcp2_cid {
     return cid
 }
 
-/// Fills `bytes` from the TLS library's generator. Without randomness there is no security to speak of, so a failure traps.
+/// Fills `bytes` from GnuTLS's random generator. A failure traps, because nothing is secure without randomness.
 func fillRandom(_ bytes: UnsafeMutableRawBufferPointer) {
     guard let base = bytes.baseAddress, !bytes.isEmpty else { return }
     precondition(gnutls_rnd(GNUTLS_RND_NONCE, base, bytes.count) == 0, "the random generator of GnuTLS failed")

@@ -1,7 +1,7 @@
 import CGnuTLS
 import Glibc
 
-/// A self-signed certificate that lives as long as the process: QUIC cannot do without one, even where nobody is verified.
+/// A self-signed certificate generated at startup. QUIC requires a certificate even when peers are not verified.
 final class EphemeralCertificate {
     let key: gnutls_x509_privkey_t
     let certificate: gnutls_x509_crt_t

@@ -1,36 +1,36 @@
 import CGnuTLS
 import Glibc
 
-/// What a certificate says of its holder, beside who signed it: one authority may sign for members, for programs that call the HTTP API,
-/// and for servers of all kinds.
+/// The fields of a certificate that show whether it belongs to a cluster member. The issuer alone is not enough: one CA may sign for
+/// members, HTTP API clients and unrelated servers.
 public struct MemberCertificate: Hashable, Sendable {
-    /// The DNS name by which certificates say that they are for members.
+    /// The DNS subject alternative name that marks a member's certificate.
     public static let name = "member.patina.internal"
 
-    /// It says that it is for a member.
+    /// The certificate has the member name.
     public private(set) var isMembers = false
-    /// It names an IP address, as every node's must that others call.
+    /// The certificate has an IP address SAN, as that of every node that accepts connections must.
     private var namesAddress = false
-    /// It may be shown to those whom a node calls, and to those who call it.
+    /// The extended key usages: client authentication and server authentication.
     private(set) var isForClients = false
     private var isForServers = false
 
-    /// A member's, by what it says or by what nodes have always had: it is good for both roles and names an address, unlike those of
-    /// programs and of other servers.
+    /// Whether the certificate is accepted as a member's. It either has the member name, or looks like the node certificates of older
+    /// releases: valid for both roles and with an IP address, unlike those of API clients and other servers.
     var isNodes: Bool { isMembers || (isForClients && isForServers && namesAddress) }
 
-    /// Reads the first certificate of a file.
+    /// Parses the first certificate of a file.
     ///
     /// - Parameters:
-    ///   - content: what is in the file.
-    ///   - path: the file's, whose name says whether it is PEM or DER.
-    /// - Throws: `QUICError.file` when there is none.
+    ///   - content: the content of the file.
+    ///   - path: the file's path, whose extension selects PEM or DER.
+    /// - Throws: `QUICError.file` if the file has no certificate.
     public init(_ content: [UInt8], of path: String) throws(QUICError) {
         let list = try TLSCertificateList(content, of: path)
         self = withExtendedLifetime(list) { MemberCertificate(list.pointer[0]) }
     }
 
-    /// Reads what a peer has shown; nil when that is no certificate.
+    /// Parses the certificate that a peer presented; nil if it is invalid.
     init?(der: gnutls_datum_t) {
         var made: gnutls_x509_crt_t?
         guard gnutls_x509_crt_init(&made) == 0 else { return nil }
@@ -48,7 +48,7 @@ public struct MemberCertificate: Hashable, Sendable {
             var count = text.count
             let kind = gnutls_x509_crt_get_subject_alt_name(certificate, index, &text, &count, nil)
             index += 1
-            // A name that is too long for the place is none of those that are looked for.
+            // A name too long for the buffer cannot be one of interest.
             if kind == GNUTLS_E_SHORT_MEMORY_BUFFER { continue }
             guard kind >= 0 else { return }
             switch UInt32(kind) {

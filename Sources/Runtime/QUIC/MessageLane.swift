@@ -1,22 +1,22 @@
 import PatinaProtocol
 
-/// The messages that one one-way stream of ours carries, in order: where each ends on the stream.
+/// Tracks the unacknowledged messages on a lane, by the stream offset at which each ends. A lane is a unidirectional stream that carries
+/// many messages.
 ///
-/// A lane lives as long as its connection. A stream for each message would be simpler, but ngtcp2 0.12.1 never closes a one-way
-/// stream at its receiver (it waits for an acknowledgement of data that nobody can send), so that each would cost memory and
-/// allowance for good.
+/// A lane lives as long as its connection. One stream per message would be simpler, but ngtcp2 0.12.1 never closes a unidirectional stream
+/// at its receiver, where it waits for an acknowledgement that cannot come. Each stream would permanently cost memory and stream credit.
 struct MessageLane {
-    /// Bytes before each message: its length, little endian.
+    /// The size of each message's little-endian length prefix.
     static let headerBytes = 4
 
     private var ends = Queue<UInt64>()
 
-    /// Messages that were given to the lane and are not acknowledged.
+    /// The number of unacknowledged messages.
     var count: Int { ends.count }
 
     mutating func append(endingAt end: UInt64) { ends.append(end) }
 
-    /// The peer has all before `offset`; tells how many messages more than before that is.
+    /// Records that the peer has everything before `offset`. Returns the number of newly acknowledged messages.
     mutating func acknowledge(to offset: UInt64) -> Int {
         var done = 0
         while let end = ends.first, end <= offset {
@@ -27,13 +27,13 @@ struct MessageLane {
     }
 }
 
-/// Cuts the bytes of a peer's lane into messages again.
+/// Splits the bytes of a peer's lane into messages.
 ///
-/// A message over the bound is skipped, not stored: the rest of the lane is as good as before.
+/// A message over the size limit is skipped without being buffered, and the lane remains usable.
 struct MessageReader {
     enum Message: Equatable {
         case whole([UInt8])
-        /// Its length is over the bound.
+        /// The message exceeds the size limit.
         case refused(length: Int)
     }
 
@@ -46,13 +46,13 @@ struct MessageReader {
     private var state = State.header(value: 0, bytes: 0)
     private var body: [UInt8] = []
 
-    /// The length of the message that is not whole yet: the memory that it will have taken.
+    /// The full length of the message being assembled, which is the memory that it will take.
     var assembledBytes: Int { if case .body(let length) = state { length } else { 0 } }
 
-    /// Takes the next bytes of the stream.
+    /// Consumes the next bytes of the stream.
     /// - Parameters:
-    ///   - limit: the longest message that is taken.
-    ///   - deliver: called for each message whose end, or whose length over the bound, is among the bytes.
+    ///   - limit: the maximum message size.
+    ///   - deliver: called for each message that these bytes complete, or whose length they show to exceed the limit.
     mutating func read(_ bytes: Slice<UnsafeBufferPointer<UInt8>>, limit: Int, _ deliver: (Message) -> Void) {
         var rest = bytes
         while true {
@@ -64,7 +64,7 @@ struct MessageReader {
                     deliver(.refused(length: length))
                 } else {
                     state = .body(length: length)
-                    // Grown bit by bit it would be there twice each time. What nothing is written to takes no memory.
+                    // Growing the array would briefly double its memory. Untouched capacity is not resident.
                     body.reserveCapacity(length)
                 }
             case .header(let value, let count):

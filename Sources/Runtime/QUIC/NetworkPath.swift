@@ -3,7 +3,7 @@ import PatinaIO
 import PatinaProtocol
 
 extension Address {
-    /// Whether a packet can be sent there at all. The kernel refuses the others, or worse, broadcasts them.
+    /// Whether the address is a valid unicast destination. The kernel rejects other addresses, or worse, broadcasts to them.
     var canBeDialled: Bool {
         guard port != 0, !isUnspecified else { return false }
         if let ipv4 { return ipv4 >> 28 < 0xE }
@@ -12,16 +12,16 @@ extension Address {
 }
 
 extension Instant {
-    /// As the QUIC library counts time.
+    /// The time in ngtcp2's representation.
     var timestamp: ngtcp2_tstamp { UInt64(bitPattern: nanoseconds) }
 }
 
-/// The two ends of a connection in the library's form. Migration is off, so it never changes.
+/// The local and remote address of a connection in ngtcp2's representation. Migration is disabled, so they never change.
 final class NetworkPath {
     let pointer: UnsafeMutablePointer<ngtcp2_path>
     let local: SocketAddress
     let remote: SocketAddress
-    /// What its packets leave and arrive by.
+    /// The socket that carries the connection's packets.
     let socket: UDPSocket
 
     /// Nil when the socket's family cannot reach the address.

@@ -3,16 +3,16 @@ import CNgtcp2
 import Glibc
 import PatinaProtocol
 
-/// What other members will hold against the certificates that a node shows them, found as they find it: otherwise only their logs say it.
+/// Verifies this node's certificates as its peers will, so that a misconfiguration is reported here and not only in the peers' logs.
 struct OwnCertificates {
     private var judged: (identity: TLSIdentity, address: Address)?
-    /// A sentence for each certificate that will be refused.
+    /// One message for each certificate that peers will reject.
     private(set) var problems: [String] = []
 
-    /// Judges what an endpoint shows at present; costs nothing while that and the address stay the same.
+    /// Verifies the endpoint's current certificates. This is free while they and the address are unchanged.
     ///
-    /// - Parameter address: what the node tells others as its own.
-    /// - Returns: problems that were not there at the last look.
+    /// - Parameter address: the node's advertised address.
+    /// - Returns: the problems that are new since the last check.
     mutating func look(at identity: TLSIdentity, address: Address) -> [String] {
         if let judged, judged.identity === identity, judged.address == address { return [] }
         judged = (identity, address)
@@ -23,32 +23,32 @@ struct OwnCertificates {
 }
 
 extension TLSIdentity {
-    /// Why those who trust the same authority will refuse this node at an address, a sentence for each of its certificates.
+    /// Why peers that trust the same CA will reject this node at an address, with one message per certificate.
     fileprivate func objections(at address: Address) -> [String] {
         guard verifiesServers else { return [] }
         guard let shown = serverCredentials.certificates, let caller = clientCredentials.certificates else { return [] }
         let authorities = clientCredentials.authorities
         var objections: [String] = []
         if let reason = shown.objection(to: GNUTLS_KP_TLS_WWW_SERVER, by: authorities) {
-            objections.append("other members will refuse the certificate of gossip.tls.cert_file: \(reason)")
+            objections.append("peers will reject the certificate in gossip.tls.cert_file: \(reason)")
         } else if !shown.names(address) {
             objections.append(
-                "the certificate of gossip.tls.cert_file does not name \(address.host), the address that this node tells others, and they "
-                    + "will refuse it: make one with `patina tls server generate \(address.host)`, or name the right address in "
+                "the certificate in gossip.tls.cert_file does not name this node's advertised address \(address.host), so "
+                    + "peers will reject it; generate one with `patina tls server generate \(address.host)`, or correct "
                     + "gossip.external_addr")
         }
         if let reason = caller.objection(to: GNUTLS_KP_TLS_WWW_CLIENT, by: authorities) {
-            objections.append("other members will refuse the certificate that this node shows to those whom it calls: \(reason)")
+            objections.append("peers will reject this node's client certificate: \(reason)")
         }
         return objections
     }
 
-    /// Whether the certificate that is shown to callers names the host of an address. Nobody looks at it where nobody is verified.
+    /// Whether the server certificate names the address. Always false if servers are not verified.
     func names(_ address: Address) -> Bool { verifiesServers && serverCredentials.certificates?.names(address) == true }
 }
 
 extension TLSCredentials {
-    /// Copies of what is presented.
+    /// Copies of the certificates that are presented.
     fileprivate var certificates: TLSCertificateList? { TLSCertificateList(presentedBy: handle) }
 
     fileprivate var authorities: gnutls_x509_trust_list_t? {
@@ -63,7 +63,7 @@ extension TLSCertificateList {
         count > 0 && gnutls_x509_crt_check_hostname(pointer[0], address.host) != 0
     }
 
-    /// What speaks against the chain for a purpose; nil: nothing. That it has ended, or has not begun, is said elsewhere.
+    /// Why the chain is invalid for a purpose; nil if it is valid. Expiry is checked elsewhere.
     fileprivate func objection(to purpose: String, by authorities: gnutls_x509_trust_list_t?) -> String? {
         var status: UInt32 = 0
         let flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS.rawValue | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS.rawValue
@@ -75,6 +75,6 @@ extension TLSCertificateList {
         guard status != 0 else { return nil }
         let words = tlsVerdict(status)
         guard status & GNUTLS_CERT_PURPOSE_MISMATCH.rawValue != 0 else { return words }
-        return "\(words) An authority between it and that of gossip.tls.ca_file may be limited to other purposes: put it into ca_file."
+        return "\(words) An intermediate CA may be limited to other purposes; add it to gossip.tls.ca_file."
     }
 }

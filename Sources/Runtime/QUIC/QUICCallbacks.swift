@@ -1,26 +1,26 @@
 import CNgtcp2
 import Glibc
 
-/// What the library's callbacks find their connection by. Never moves, and outlives the library's object.
+/// The user data by which ngtcp2's callbacks find their connection. It has a stable address and outlives the `ngtcp2_conn`.
 final class CallbackTarget {
-    /// The library's object, once it exists.
+    /// The `ngtcp2_conn`, once it exists.
     var handle: OpaquePointer?
     unowned(unsafe) var connection: QUICConnection?
 
     var opaque: UnsafeMutableRawPointer { Unmanaged.passUnretained(self).toOpaque() }
 }
 
-/// The connection behind a callback's user data.
+/// The connection that a callback's user data refers to.
 private func connection(_ data: UnsafeMutableRawPointer?) -> QUICConnection {
     guard let data, let connection = Unmanaged<CallbackTarget>.fromOpaque(data).takeUnretainedValue().connection else {
-        preconditionFailure("the QUIC library called back before its connection was made or after it was freed")
+        preconditionFailure("ngtcp2 called back before its connection was created or after it was freed")
     }
     return connection
 }
 
 extension QUICConnection {
-    /// The callbacks of both roles. None of them may read, write or close: they note what happened, and the endpoint acts on
-    /// it when the library has returned.
+    /// The callbacks of both roles. They must not read, write or close. They only record what happened, and the endpoint acts on it after
+    /// ngtcp2 returns.
     static let callbacks: ngtcp2_callbacks = {
         var table = ngtcp2_callbacks()
         table.client_initial = ngtcp2_crypto_client_initial_cb

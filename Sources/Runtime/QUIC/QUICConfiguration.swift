@@ -1,28 +1,27 @@
 import PatinaProtocol
 
-/// How an endpoint proves who it is and what it demands of its peers. Paths name PEM files, or DER files when they end in `.der`.
+/// How a QUIC endpoint authenticates itself and verifies its peers. Paths name PEM files, or DER files if they end in `.der`.
 public enum QUICSecurity: Hashable, Sendable {
-    /// Both sides present a certificate that chains to `authority` and shows that they are members (`MemberCertificate`); a client also
-    /// demands that the server's certificate names the IP address that was dialled. `client` replaces the certificate in the client's role
-    /// if it says that it is a member's.
+    /// Mutual TLS. Both sides present a member certificate (`MemberCertificate`) that chains to the CA in `authority`, and the server's
+    /// must name the IP address that was dialled. `client` is used for outgoing connections if it has the member name.
     case mutualTLS(certificate: String, key: String, authority: String, client: QUICKeyPair? = nil)
-    /// Servers are verified as above, unless `authority` is nil: then not at all. Clients are let in whoever they are.
+    /// Servers are verified as above, or not at all if `authority` is nil. Clients are not verified.
     case serverTLS(certificate: String, key: String, authority: String?)
-    /// Encrypted with a certificate made at start, and nobody is verified: for tests and trusted networks.
+    /// Encrypted with an ephemeral certificate, without verifying peers. For tests and trusted networks.
     case plaintext
 
-    /// Whom it lets in who ought not to be; nil when everybody is verified.
+    /// A warning about the peers that this mode does not authenticate; nil for mutual TLS.
     var openness: String? {
         switch self {
         case .mutualTLS: nil
-        case .serverTLS(_, _, .some): "lets in everybody who reaches it: callers need no certificate"
-        case .serverTLS(_, _, nil): "verifies nobody: without an authority everybody who reaches it is let in"
-        case .plaintext: "verifies nobody: plaintext mode is for tests and trusted networks"
+        case .serverTLS(_, _, .some): "does not authenticate clients: any host that can reach it may join"
+        case .serverTLS(_, _, nil): "does not authenticate peers: without a CA, any host that can reach it may join"
+        case .plaintext: "does not authenticate peers: use plaintext mode only for tests and trusted networks"
         }
     }
 }
 
-/// The files of a certificate (its chain may follow it in the same file) and of its private key.
+/// The paths of a certificate, optionally followed by its chain in the same file, and of its private key.
 public struct QUICKeyPair: Hashable, Sendable {
     /// Path of the certificate.
     public var certificate: String
@@ -38,31 +37,31 @@ public struct QUICKeyPair: Hashable, Sendable {
     }
 }
 
-/// What a QUIC endpoint is told when it is bound. Every bound of the transport is here or in `Limits`.
+/// The configuration of a QUIC endpoint. Every limit of the transport is here or in `Limits`.
 public struct QUICConfiguration: Hashable, Sendable {
     /// The address of the UDP socket, for both roles. Port 0 lets the system choose.
     public var bind: Address
-    /// The address that this endpoint's own calls come from. Where `bind` is no such address, they get a socket of their own, which takes
-    /// no calls. Port 0: any port; a wildcard: any address. Nil: `bind`.
+    /// The source address of outgoing connections. If `bind` does not match it, they use a separate socket that accepts no connections.
+    /// Port 0 matches any port and a wildcard any address. Nil means `bind`.
     public var source: Address?
-    /// Who is trusted.
+    /// How peers are authenticated.
     public var security: QUICSecurity
-    /// A connection over which nothing came for this long is lost. Keep-alives are sent at half of it. At least 100 ms.
+    /// A connection that receives nothing for this long is lost. Keep-alives are sent at half this interval. At least 100 ms.
     public var idleTimeout = Self.usualIdleTimeout
     public static let usualIdleTimeout = Duration.seconds(30)
-    /// Fixes the UDP payload size, in bytes, and turns the search for a larger one off. 1,200 to 65,000.
+    /// Fixes the UDP payload size in bytes, from 1,200 to 65,000, and disables path MTU discovery.
     public var maximumMTU: Int?
     /// `messageBytes` bounds messages in both directions; `datagramBytes` bounds datagrams that are sent.
     public var limits = Limits()
-    /// Sends each packet with a system call argument of its own instead of letting the kernel cut a large one.
+    /// Disables UDP segmentation offload (GSO), so that each packet is passed to the kernel separately.
     public var disableSegmentationOffload = false
-    /// A handshake that takes longer has failed, in both roles.
+    /// The handshake timeout, in both roles.
     public var connectTimeout: Duration = .seconds(5)
     /// The wait after the first failure to connect to a peer; it doubles with each further one.
     public var backoffMinimum: Duration = .milliseconds(100)
     /// The longest wait between two attempts to connect to a peer.
     public var backoffMaximum: Duration = .seconds(10)
-    /// Attempts to connect to one peer within any minute.
+    /// The maximum number of connection attempts to one peer in any minute.
     public var attemptsPerMinute = 30
     /// Messages that may wait for one peer. Further ones are dropped and counted.
     public var queuedMessages = 16_384
@@ -74,55 +73,54 @@ public struct QUICConfiguration: Hashable, Sendable {
     public var queuedDatagrams = 256
     /// Sessions that may wait for one peer. Further ones are lost at once.
     public var queuedSessions = 256
-    /// Bytes of unfinished messages from one connection. A stream that would exceed it is refused and counted.
+    /// The bytes of incomplete messages from one connection. A message that would exceed this is refused and counted.
     public var assemblyBytes = 64 * 1_024 * 1_024
-    /// The same for all connections together. Messages of up to `smallMessageBytes` are taken all the same: nobody's half of a long one
-    /// may hold up what others say.
+    /// The same for all connections together. Messages of up to `smallMessageBytes` are always accepted, so that one peer's incomplete
+    /// large message cannot block other peers.
     public var allAssemblyBytes = 1_024 * 1_024 * 1_024
     static let smallMessageBytes = 64 * 1_024
-    /// Messages that may be on their way to one peer at the same time. Further ones wait.
+    /// Messages that may be in flight to one peer. Further ones wait.
     public var messagesUnderWay = 256
-    /// One-way streams that carry the messages to one peer, so that a long message does not hold up all others.
+    /// The number of unidirectional streams that carry messages to one peer, so that a long message does not block the others.
     public var messageLanes = 4
-    /// One-way streams that a peer may open during a connection. More than lanes, for peers that replace a lane; they are never
-    /// given back (see `MessageLane`).
+    /// The unidirectional streams that a peer may open over a connection's lifetime. This exceeds `messageLanes` so that a peer can replace
+    /// a lane; the credit is never returned (see `MessageLane`).
     public var laneAllowance = 16
-    /// Sessions that one end may have open with the other. Further ones wait at their opener; those of an opener that does
-    /// not wait are refused.
+    /// The sessions that one end may have open with the other. Further ones wait at the opener, or are refused if it ignores the limit.
     public var sessionStreams = 32
-    /// Bytes that a peer may send on one stream, and on one connection, ahead of their being consumed.
+    /// The flow control windows of one stream and of one connection, in bytes.
     public var streamWindow = 2 * 1_024 * 1_024
     public var connectionWindow = 8 * 1_024 * 1_024
-    /// Handshakes that peers began and did not finish. Further ones are dropped and counted.
+    /// The maximum number of incomplete incoming handshakes. Further ones are dropped and counted.
     public var halfOpenHandshakes = 256
-    /// From this many half-open handshakes on, a newcomer must first prove its address (QUIC Retry).
+    /// With this many incomplete handshakes, a new client must first validate its address (QUIC Retry).
     public var halfOpenBeforeRetry = 64
-    /// Connections of this endpoint, in both roles.
+    /// The maximum number of connections, in both roles.
     public var connections = 40_000
-    /// A connection that is made while there are so many is not kept alive by this end, unless it has sessions or broadcast uses it.
+    /// This end sends no keep-alives on a connection that is established beyond this number, unless it has sessions or broadcast uses it.
     public var idleConnections = Self.usualIdleConnections
     public static let usualIdleConnections = 2_048
-    /// How long after broadcast has used it last.
+    /// How long a connection is kept alive after broadcast last used it.
     var keepTime = Duration.seconds(3_600)
     /// How long `shutdown()` waits for what is queued to be acknowledged before it closes the connections.
     public var drainTimeout: Duration = .milliseconds(500)
 
     /// - Parameters:
     ///   - bind: the address of the UDP socket.
-    ///   - security: who is trusted.
+    ///   - security: how peers are authenticated.
     public init(bind: Address, security: QUICSecurity) {
         self.bind = bind
         self.security = security
     }
 
-    /// `source`, unless calls from `bind` come from there as well. One socket is better: a connection then serves both directions.
+    /// `source`, or nil if `bind` already matches it. One socket is preferable, because a connection then serves both directions.
     var separateSource: Address? {
         guard let source else { return nil }
         let isSameHost = source.isUnspecified || (source.high, source.low) == (bind.high, bind.low)
         return isSameHost && (source.port == 0 || source.port == bind.port) ? nil : source
     }
 
-    /// - Throws: `QUICError.configuration`, naming the value that is out of its bounds.
+    /// - Throws: `QUICError.configuration`, naming the value that is out of range.
     func validate() throws(QUICError) {
         func check(_ isValid: Bool, _ reason: String) throws(QUICError) {
             guard isValid else { throw .configuration(reason) }
@@ -151,15 +149,15 @@ public struct QUICConfiguration: Hashable, Sendable {
     }
 }
 
-/// Why an endpoint could not be bound. Each says what failed, where, and what the system or library said.
+/// A failure to create a QUIC endpoint or connection, with the operation and its cause.
 public enum QUICError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A certificate, key or authority file cannot be used.
+    /// A certificate, key or CA file is unusable.
     case file(path: String, reason: String)
-    /// A value of `QUICConfiguration` is out of its bounds.
+    /// A value of `QUICConfiguration` is out of range.
     case configuration(String)
     /// The UDP socket could not be bound.
     case bind(Address, reason: String)
-    /// A call into the QUIC or TLS library failed that should not have.
+    /// A call into ngtcp2 or GnuTLS failed unexpectedly.
     case library(call: String, reason: String)
 
     public var description: String {

@@ -1,32 +1,33 @@
 import CNgtcp2
 import PatinaProtocol
 
-/// An end that hears of nothing it sent asks again and again whether the path is back.
+/// Probes a path at a steady rate while sent data goes unacknowledged, to notice quickly when the path recovers.
 ///
-/// The library asks with pauses that double without a bound: after a cut of ten seconds it would sleep for five more, and with a full
-/// congestion window nothing new would leave either.
+/// ngtcp2's own probe timeout doubles without limit. After a ten-second outage it would wait five more seconds, and with a full congestion
+/// window nothing new would be sent either.
 extension QUICConnection {
-    /// What is known of a path that does not answer.
+    /// The probing state of a path that does not respond.
     struct Silence {
-        /// When the first of what the peer has not acknowledged was sent, or when we asked last.
+        /// When the oldest unacknowledged data or the last probe was sent.
         var since: Instant
         var hasProbed = false
-        /// The next packet has to call for an acknowledgement.
+        /// The next packet must be ack-eliciting.
         var isProbeDue = false
     }
 
-    /// Between two probes, at least.
+    /// The minimum interval between probes.
     private static let probePeriod = Duration.milliseconds(100)
-    /// Bytes of the congestion window that are kept for probes. A new connection's window has 12,000; a smaller one is left to them.
+    /// The part of the congestion window reserved for probes, in bytes. A new connection's window is 12,000; a smaller window is left
+    /// entirely to probes.
     private static let probeRoom: UInt64 = 9_600
 
-    /// When to ask next; nil when nothing is waited for. Never sooner than the path can answer.
+    /// When to send the next probe, never sooner than the path could respond; nil if nothing is unacknowledged.
     var probeDue: Instant? {
         guard let silence else { return nil }
         return silence.since + (silence.hasProbed ? max(answerTime, Self.probePeriod) : answerTime)
     }
 
-    /// Decides whether it is time to ask.
+    /// Marks a probe as due if its time has come.
     func probeIfSilent(now: Instant) {
         guard let due = probeDue, due <= now, hasCompleted else { return }
         guard isUnanswered else {
@@ -38,20 +39,19 @@ extension QUICConnection {
         silence?.isProbeDue = true
     }
 
-    /// The peer has not acknowledged all that was sent on streams.
+    /// Some stream data is unacknowledged.
     var isUnanswered: Bool { streams.values.contains { $0.buffer.sent > $0.buffer.acknowledged } }
 
-    /// Whether more may be sent on streams. What a silent path would swallow must leave room for probes in the congestion window, ours and
-    /// the library's.
+    /// Whether more stream data may be sent. On a silent path, the congestion window must keep space for our probes and ngtcp2's.
     var hasRoomForData: Bool { silence?.hasProbed != true || ngtcp2_conn_get_cwnd_left(handle) >= Self.probeRoom }
 
-    /// An answer that takes longer may never come.
+    /// The time after which an acknowledgement is overdue.
     private var answerTime: Duration { .nanoseconds(2 * Int64(clamping: ngtcp2_conn_get_pto(handle))) }
 
-    /// Writes as `body` does, with a probe in the packet if one is due.
+    /// Runs `body`, which writes a packet, and adds a probe to it if one is due.
     func withProbe(_ body: () -> Int) -> Int {
         guard silence?.isProbeDue == true else { return body() }
-        // The library adds a PING to what calls for no acknowledgement when the keep-alive is over.
+        // Once the keep-alive timeout has passed, ngtcp2 adds a PING to a packet that is not ack-eliciting.
         ngtcp2_conn_set_keep_alive_timeout(handle, 1)
         defer { setKeepAliveTimeout() }
         let written = body()

@@ -1,15 +1,15 @@
 import CNgtcp2
 import PatinaProtocol
 
-/// What the library tells of streams and datagrams. These run inside its callbacks: they only note.
+/// Handlers for stream and datagram events. They run inside ngtcp2's callbacks, so they only record state.
 extension QUICConnection {
     func datagramReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
         endpoint.counters.datagramsReceived += 1
         endpoint.note(.datagramReceived(from: remote, bytes: Array(bytes)))
     }
 
-    /// Bytes of a stream, in order. The window is given back at once: a session's bytes go to the owner in this turn of the
-    /// loop, and a message's are bounded by `assemblyBytes`.
+    /// Handles in-order stream data. Flow control credit is returned immediately: session data reaches the owner in this loop iteration,
+    /// and message data is bounded by `assemblyBytes`.
     func streamReceived(_ id: Int64, _ bytes: UnsafeBufferPointer<UInt8>, isLast: Bool) {
         ngtcp2_conn_extend_max_offset(handle, UInt64(bytes.count))
         if !isLast { ngtcp2_conn_extend_max_stream_offset(handle, id, UInt64(bytes.count)) }
@@ -27,16 +27,16 @@ extension QUICConnection {
     /// Whether data flows only from the opener (RFC 9000, section 2.1).
     private static func isOneWay(_ id: Int64) -> Bool { id & 2 != 0 }
 
-    /// The first byte of a stream says what it is.
+    /// The first byte of a stream is its `StreamKind`.
     private func streamBegan(_ id: Int64, _ bytes: UnsafeBufferPointer<UInt8>, isLast: Bool) {
         switch bytes.first.flatMap(StreamKind.init) {
         case .messages where Self.isOneWay(id):
             incoming[id] = MessageReader()
             messagesReceived(id, bytes.dropFirst())
-        // The opener may count a session as over a moment before this end does, hence the factor.
+        // The limit is doubled because the opener may consider a session closed slightly before this end does.
         case .session where !Self.isOneWay(id) && remoteSessionCount < 2 * endpoint.configuration.sessionStreams:
             let stream = endpoint.acceptSession(on: self)
-            guard case .session(let session) = stream.purpose else { preconditionFailure("a session was asked for") }
+            guard case .session(let session) = stream.purpose else { preconditionFailure("an accepted session must have a session stream") }
             stream.id = id
             streams[id] = stream
             sessionCount += 1
@@ -48,11 +48,11 @@ extension QUICConnection {
     }
 
     private func messagesReceived(_ id: Int64, _ bytes: Slice<UnsafeBufferPointer<UInt8>>) {
-        guard var reader = incoming.removeValue(forKey: id) else { preconditionFailure("a lane has a reader") }
+        guard var reader = incoming.removeValue(forKey: id) else { preconditionFailure("an incoming lane must have a reader") }
         let others = assembledBytes - reader.assembledBytes
         let configuration = endpoint.configuration
         let ofAll = configuration.allAssemblyBytes - (endpoint.assembledBytes - reader.assembledBytes)
-        // A peer that begins many long messages at once gets no more memory for it, nor do many peers.
+        // Bound the memory of incomplete messages, per peer and in total.
         let limit = min(
             configuration.limits.messageBytes, configuration.assemblyBytes - others, max(ofAll, QUICConfiguration.smallMessageBytes))
         reader.read(bytes, limit: limit) { message in
@@ -65,7 +65,8 @@ extension QUICConnection {
                 endpoint.warn(
                     length > configuration.limits.messageBytes
                         ? "a message of \(length) bytes from \(remote) is over the limit of \(limit)"
-                        : "a message of \(length) bytes from \(remote) has no room beside others on their way: it is asked for again")
+                        : "dropped a message of \(length) bytes from \(remote) because the receive buffers are full; it will be "
+                            + "requested again")
             }
         }
         assembledBytes = others + reader.assembledBytes
@@ -94,7 +95,7 @@ extension QUICConnection {
         endpoint.markDirty(self)
     }
 
-    /// The peer gave up sending on a stream. A session is over then; a message was never there.
+    /// The peer reset a stream. A session ends, and an incomplete message is discarded.
     func streamReset(_ id: Int64) {
         forgetIncoming(id)
         guard let stream = streams[id] else { return refuse(id) }
@@ -114,7 +115,7 @@ extension QUICConnection {
         lose(stream, cleanly: cleanly)
     }
 
-    /// Takes a stream out of the accounts, and tells its owner unless it ended as it should.
+    /// Removes a stream from the counters, and reports a session as lost unless it ended cleanly.
     private func lose(_ stream: SendStream, cleanly: Bool) {
         switch stream.purpose {
         case .messages:
@@ -129,7 +130,7 @@ extension QUICConnection {
         peer?.bytes -= stream.buffer.unacknowledged
     }
 
-    /// The connection is over: drops what is in flight. Tells whether anything was.
+    /// Drops all streams of a closed connection. Returns whether anything was in flight.
     func abandonStreams() -> Bool {
         let lost = streams.sorted { $0.key < $1.key }.map(\.value)
         let wasUsed = lost.contains { if case .messages = $0.purpose { $0.lane.count > 0 } else { true } }
@@ -145,9 +146,9 @@ extension QUICConnection {
 
     /// Ends a stream abruptly in each direction that it has.
     func shutDownStream(_ id: Int64) {
-        // Fails only for a stream that is gone already, or for want of memory, which the next call will meet again.
+        // These calls fail only if the stream is already gone, or if memory is exhausted, which the next call reports.
         if Self.isOneWay(id), ngtcp2_conn_is_local_stream(handle, id) == 0 {
-            // The library would reset a half that does not exist, which the peer takes as a violation.
+            // A full shutdown would reset a direction that does not exist, which the peer treats as a protocol violation.
             _ = patina_ngtcp2_shutdown_stream_read(handle, id, QUICEndpoint.streamRefused)
         } else {
             _ = patina_ngtcp2_shutdown_stream(handle, id, QUICEndpoint.streamRefused)

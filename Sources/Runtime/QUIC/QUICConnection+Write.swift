@@ -2,7 +2,8 @@ import CNgtcp2
 import Glibc
 import PatinaProtocol
 
-/// Packets for one peer that go to the kernel in as few calls as possible: equal ones in a row, of which the last may be shorter.
+/// Batches the packets for one peer into as few system calls as possible. A batch is a run of equal-sized packets, of which the last may be
+/// shorter.
 struct PacketBatch {
     private let endpoint: QUICEndpoint
     private let connection: QUICConnection
@@ -10,7 +11,7 @@ struct PacketBatch {
     private var end = 0
     private var segment = 0
     private var packets = 0
-    /// Bytes handed over since the batch was made.
+    /// The bytes added since the batch was created.
     private(set) var total = 0
 
     /// The largest UDP payload over IPv4, and so the most that one batch can hold.
@@ -21,7 +22,7 @@ struct PacketBatch {
         endpoint = connection.endpoint
     }
 
-    /// Memory for one more packet of at most `size` bytes.
+    /// Returns the buffer for one more packet of at most `size` bytes.
     mutating func room(for size: Int) -> UnsafeMutablePointer<UInt8> {
         if end + size > PacketBatch.capacity { flush() }
         return endpoint.scratch + end
@@ -53,7 +54,7 @@ struct PacketBatch {
 }
 
 extension QUICConnection {
-    /// Writes what there is to write and what pacing, congestion and the peer's windows allow. Zero, or the library's error.
+    /// Sends pending data as far as pacing, congestion control and flow control allow. Returns zero or an ngtcp2 error code.
     func write(now: Instant) -> CInt {
         if hasCompleted { feed() }
         weighKeepAlive(now: now)
@@ -83,7 +84,7 @@ extension QUICConnection {
         return failure
     }
 
-    /// Opens streams for what waits at the peer, as far as the peer allows and this connection is the chosen one.
+    /// Moves the peer's queued sessions and messages onto streams, within the peer's limits, if this is its active connection.
     private func feed() {
         guard let peer, peer.active === self else { return }
         while let stream = peer.waitingSessions.first {
@@ -117,10 +118,10 @@ extension QUICConnection {
         }
     }
 
-    /// Bytes that a lane may hold unsent before further messages wait at the peer, where a better lane may come free.
+    /// The unsent bytes that a lane may hold. Further messages stay in the peer's queue, since another lane may become free first.
     private static let laneBytes: UInt64 = 65_536
 
-    /// The lane for the next message: an idle one, else a new one, else the least loaded if it has room.
+    /// The lane for the next message: an idle one, else a new one, else the least loaded one if it is not full.
     private func laneWithRoom(_ peer: QUICPeer) -> SendStream? {
         let least = lanes.filter { !$0.isAbandoned }.min { ($0.buffer.unsent, $0.id) < ($1.buffer.unsent, $1.id) }
         if let least, least.buffer.unsent == 0 { return least }
@@ -171,7 +172,7 @@ extension QUICConnection {
         }
     }
 
-    /// The first datagram that the path and the peer can take; those that they cannot are dropped, or they would block the rest.
+    /// The first queued datagram that fits the path and the peer's limit. Larger ones are dropped, or they would block the queue.
     private func nextDatagram() -> [UInt8]? {
         guard let peer, peer.active === self, !peer.datagrams.isEmpty else { return nil }
         while let datagram = peer.datagrams.first {
@@ -187,7 +188,7 @@ extension QUICConnection {
         var accepted: CInt = 0
         let written = datagram.withUnsafeBufferPointer { bytes in
             var vector = ngtcp2_vec(base: UnsafeMutablePointer(mutating: bytes.baseAddress), len: bytes.count)
-            // The library asserts that no piece is empty; an empty datagram has no pieces.
+            // ngtcp2 asserts that no vector is empty, so an empty datagram has no vectors.
             return ngtcp2_conn_writev_datagram_versioned(
                 handle, nil, NGTCP2_PKT_INFO_VERSION, &information, destination, packetCapacity, &accepted,
                 UInt32(NGTCP2_WRITE_DATAGRAM_FLAG_MORE), 0, &vector, bytes.isEmpty ? 0 : 1, now)
@@ -199,7 +200,7 @@ extension QUICConnection {
         return written
     }
 
-    /// The stream whose turn it is. Streams that have nothing to write any more leave their queue here.
+    /// The next stream to write. Streams with nothing left to write are removed from their queue.
     private func nextStream() -> SendStream? {
         let session = firstWithWork(&readySessions)
         let lane = firstWithWork(&readyLanes)
@@ -234,7 +235,7 @@ extension QUICConnection {
             takeFromQueue(stream)
             parked.append(stream)
         case NGTCP2_ERR_STREAM_SHUT_WR, NGTCP2_ERR_STREAM_NOT_FOUND:
-            // The peer asked us to stop. The library closes the stream in its own time, and its owner is told then.
+            // The peer sent STOP_SENDING. ngtcp2 closes the stream later, and the owner is notified then.
             takeFromQueue(stream)
         default:
             if written > 0 { rotate(stream) }
@@ -250,7 +251,7 @@ extension QUICConnection {
         }
     }
 
-    /// A packet of a stream is full: the next one belongs to the next stream of its kind.
+    /// After a full packet, moves the stream to the back of its queue.
     private func rotate(_ stream: SendStream) {
         switch stream.purpose {
         case .messages: if readyLanes.count > 1, let stream = readyLanes.popFirst() { readyLanes.append(stream) }
@@ -258,7 +259,7 @@ extension QUICConnection {
         }
     }
 
-    /// The packet that tells the peer why the connection ends; nil when it cannot be told any more.
+    /// The CONNECTION_CLOSE packet for the peer; nil if none can be sent.
     func closePacket(_ end: ConnectionEnd, now: Instant) -> [UInt8]? {
         var error = ngtcp2_ccerr()
         ngtcp2_ccerr_default(&error)

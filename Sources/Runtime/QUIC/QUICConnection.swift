@@ -3,7 +3,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 
-/// One QUIC connection: the library's object, its TLS session, its streams and its timer.
+/// One QUIC connection: its `ngtcp2_conn`, TLS session, streams and timer.
 final class QUICConnection {
     enum Role { case client, server }
     enum Phase { case handshaking, established, ended }
@@ -11,7 +11,7 @@ final class QUICConnection {
     unowned let endpoint: QUICEndpoint
     let role: Role
     let remote: Address
-    /// The address of ours that the peer knows, when the socket is bound to all of them; nil: the system chooses.
+    /// The local address that the peer knows, if the socket is bound to the wildcard address. Nil lets the kernel choose.
     let source: Address?
     /// The destination ID of the client's first packet: random, and known to both ends.
     let originalID: ConnectionID
@@ -25,23 +25,23 @@ final class QUICConnection {
     var peer: QUICPeer?
     var phase = Phase.handshaking
     var establishedAt: Instant
-    /// The IDs of ours that packets may carry.
+    /// The connection IDs that this end has issued.
     private(set) var localIDs: [ConnectionID] = []
-    /// TLS is done at this end: data can be sent.
+    /// The handshake is complete at this end, so data can be sent.
     private(set) var hasCompleted = false
-    /// The server has judged the client's certificate as well.
+    /// The handshake is confirmed: the server has also accepted the client's certificate.
     private(set) var hasConfirmed = false
-    /// The peer, having forgotten this connection, sent a stateless reset.
+    /// The peer sent a stateless reset, because it no longer knows this connection.
     var wasReset = false
-    /// Something may have to be written.
+    /// The connection may have something to write.
     var isDirty = false
 
     var streams: [Int64: SendStream] = [:]
-    /// Streams of ours that carry messages.
+    /// The outgoing streams that carry messages.
     var lanes: [SendStream] = []
-    /// The peer's streams of messages.
+    /// The incoming streams that carry messages.
     var incoming: [Int64: MessageReader] = [:]
-    /// Bytes of messages that are not whole.
+    /// The bytes of incomplete incoming messages.
     var assembledBytes = 0 {
         didSet { endpoint.assembledBytes += assembledBytes - oldValue }
     }
@@ -55,19 +55,18 @@ final class QUICConnection {
     /// Sessions on this connection, and those of them that the peer opened.
     var sessionCount = 0
     var remoteSessionCount = 0
-    /// Messages of ours that the peer has not taken yet.
+    /// The outgoing messages that are not acknowledged yet.
     var messageCount = 0
     private var timer: (deadline: Deadline, at: Instant)?
-    /// What is known of whether it still serves anybody.
     var care = Care()
-    /// Of a peer that has not acknowledged yet what was sent last.
+    /// Set while sent data is unacknowledged.
     var silence: Silence?
     var keeping = Keeping()
 
     var isUsable: Bool { hasCompleted && phase != .ended }
 
-    /// Begins to connect to `remote`.
-    /// - Parameter source: the address of ours to call from; nil: the system chooses.
+    /// Starts connecting to `remote`.
+    /// - Parameter source: the local address to connect from; nil lets the kernel choose.
     convenience init(
         connecting remote: Address, from source: Address?, path: NetworkPath, endpoint: QUICEndpoint, now: Instant
     ) throws(QUICError) {
@@ -86,8 +85,8 @@ final class QUICConnection {
         }
     }
 
-    /// Answers a client's first packet, whose header is `header`.
-    /// - Parameter proof: what a Retry token proved: the destination ID of the packet before the Retry.
+    /// Accepts a connection from a client's Initial packet, whose header is `header`.
+    /// - Parameter proof: the original destination connection ID, from a verified Retry token.
     convenience init(
         accepting header: ngtcp2_pkt_hd, proof: ngtcp2_cid?, from remote: Address, to source: Address?, path: NetworkPath,
         endpoint: QUICEndpoint, now: Instant
@@ -150,7 +149,7 @@ final class QUICConnection {
         for id in ids { adopt(id) }
     }
 
-    // The library's object goes before the TLS session that it points to.
+    // The `ngtcp2_conn` must be freed before the TLS session that it points to.
     deinit { ngtcp2_conn_del(handle) }
 
     private static func made(_ call: String, _ handle: OpaquePointer?, _ result: CInt) throws(QUICError) -> OpaquePointer {
@@ -195,7 +194,7 @@ final class QUICConnection {
         endpoint.routes[id] = .open(self)
     }
 
-    /// The library wants one more ID for the peer to use.
+    /// Issues a new connection ID when ngtcp2 asks for one.
     func giveOutConnectionID(_ id: UnsafeMutablePointer<ngtcp2_cid>, token: UnsafeMutablePointer<UInt8>, count: Int) -> CInt {
         id.pointee = randomCID(count: count)
         endpoint.writeResetToken(UnsafeMutableRawBufferPointer(start: token, count: 16), for: id)
@@ -210,7 +209,7 @@ final class QUICConnection {
 
     // MARK: handshake
 
-    /// A client is trusted from here on, and what it sends may lie in this very packet.
+    /// A client is authenticated from here on, and its data may follow in this same packet.
     func handshakeCompleted() {
         hasCompleted = true
         guard role == .server else { return }
@@ -222,10 +221,10 @@ final class QUICConnection {
 
     // MARK: reading and time
 
-    /// Hands one UDP payload to the library and returns its verdict.
+    /// Passes one UDP payload to ngtcp2. Returns zero or an error code.
     func read(_ packet: UnsafeRawBufferPointer, now: Instant) -> CInt {
         let answer = silence?.hasProbed == true ? patina_ngtcp2_latest_round_trip(handle) : nil
-        // The path answers, if only to small packets.
+        // A new RTT sample shows that the path responds, at least to small packets.
         defer { if let answer, answer != patina_ngtcp2_latest_round_trip(handle) { silence = nil } }
         var information = ngtcp2_pkt_info()
         let result = ngtcp2_conn_read_pkt_versioned(
@@ -238,7 +237,7 @@ final class QUICConnection {
         return result
     }
 
-    /// Arms the timer for the library's next deadline. A later deadline than the armed one is looked at when that one fires.
+    /// Arms the timer for the next deadline. If an earlier timer is armed, the new deadline is picked up when that one fires.
     func armTimer(now: Instant) {
         let expiry = ngtcp2_conn_get_expiry(handle)
         guard expiry != .max, phase != .ended else { return }
@@ -249,7 +248,8 @@ final class QUICConnection {
             if timer.at <= at { return }
             timer.deadline.cancel()
         }
-        // Not weak: an object that is referred to weakly is slower to use for good, and the end of a connection cancels this.
+        // A strong capture: a weak reference would permanently slow down access to the object, and closing the connection cancels this
+        // timer.
         let deadline = endpoint.loop.schedule(at: at) { [self] in
             timer = nil
             endpoint.timerFired(self)
@@ -262,7 +262,7 @@ final class QUICConnection {
         timer = nil
     }
 
-    /// Deals with a deadline that has passed; zero when the connection lives on.
+    /// Handles an expired timer. Returns zero if the connection is still alive.
     func handleExpiry(now: Instant) -> CInt {
         probeIfSilent(now: now)
         guard ngtcp2_conn_get_expiry(handle) <= now.timestamp else { return 0 }
@@ -270,5 +270,5 @@ final class QUICConnection {
     }
 }
 
-/// The library's words for one of its error codes.
+/// The description of an ngtcp2 error code.
 func libraryError(_ code: CInt) -> String { ngtcp2_strerror(code).map { String(cString: $0) } ?? "error \(code)" }

@@ -1,21 +1,22 @@
 import CNgtcp2
 import PatinaProtocol
 
-/// Callers who do not show that they are members: nodes of earlier releases show no certificate, or one that a program might have as well.
-/// None of them is let in. Each is called back instead, and a node can show as a server what it is; the connection serves both directions.
+/// Handles clients that do not prove membership. Nodes of older releases present no client certificate, or one that an API client could
+/// have too. Such a connection is rejected and the client is called back: as a server it can prove membership, and the new connection
+/// serves both directions.
 extension QUICEndpoint {
     /// TLS's alert `certificate_required`.
     private static let certificateRequired: UInt8 = 116
 
-    /// Whether the connection ended because the caller did not show that it is a member, which it may still be.
+    /// Whether the connection failed only because the client did not prove membership.
     func isUnproven(_ connection: QUICConnection, _ reason: ConnectionEnd) -> Bool {
         guard case .failed(NGTCP2_ERR_CRYPTO) = reason, connection.role == .server, connection.phase == .handshaking else { return false }
         return connection.tls.isUnproven || ngtcp2_conn_get_tls_alert(connection.handle) == Self.certificateRequired
     }
 
-    /// Calls a refused caller, which the handshake has shown to be at its address.
+    /// Connects to a rejected client. The handshake has validated its address.
     ///
-    /// - Parameter source: the address of ours that it called.
+    /// - Parameter source: the local address that the client connected to.
     func callBack(_ address: Address, from source: Address?) {
         let now = Instant.now
         guard !isClosing, tls.identity.verifiesServers, callBackLimit.take(now: now) != nil else { return }
@@ -30,16 +31,16 @@ extension QUICEndpoint {
         connect(peer)
     }
 
-    /// A connection to somebody who was called back stands. That one has forgotten older ones, or it would not have called.
+    /// Completes a call back. The peer has lost its older connections, or it would not have connected, so they are closed.
     func calledBack(_ connection: QUICConnection, _ peer: QUICPeer) {
         guard peer.callBack != nil else { return }
         peer.callBack = nil
-        // Its next call would be refused as well.
+        // Keep the connection alive, because the peer's next attempt would be rejected too.
         connection.keeping.isSurplus = false
         warn(
             of: peer.address,
-            "\(peer.address) has shown only as a server that it is a member: upgrade it, or give it certificates that say it "
-                + "(`patina tls server generate`, `patina tls client generate`)")
+            "\(peer.address) proved its membership only as a server; upgrade it, or give it member certificates (`patina tls "
+                + "server generate`, `patina tls client generate`)")
         for other in peer.connections where other !== connection && isObsolete(other, since: connection) {
             end(other, .closed(QUICEndpoint.superseded, "superseded"))
         }

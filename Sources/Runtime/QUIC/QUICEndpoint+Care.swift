@@ -2,21 +2,21 @@ import PatinaIO
 import PatinaProtocol
 
 extension QUICConnection {
-    /// What is known of whether a connection still serves anybody. The endpoint looks at it once a second.
+    /// Tracks whether a connection still works. The endpoint checks it once a second.
     struct Care {
-        /// Since the last look, packets of this connection have come.
+        /// A packet has arrived since the last check.
         private(set) var hasHeard = true
-        /// Since the last look, the peer has acknowledged something that was sent on a stream.
+        /// The peer has acknowledged stream data since the last check.
         var hasProgress = false
-        /// Looks in a row at which nothing had come, and at which nothing was acknowledged although something waited for that.
+        /// Consecutive checks without any packet, and without an acknowledgement of outstanding data.
         private(set) var silentLooks = 0
         private(set) var stuckLooks = 0
-        /// The member at the other end is suspected to be gone.
+        /// SWIM suspects the member at the other end.
         var isDoubted = false
-        /// Something was given to it to send since a packet came last. The silence of one that is not used says nothing, and a whole
-        /// cluster would dial a suspect for it.
+        /// Data was queued since the last packet arrived. The silence of an unused connection proves nothing, and without this the whole
+        /// cluster would redial a suspect.
         var isInUse = false
-        /// A new connection is being made in its place.
+        /// A replacement connection is being established.
         var isBeingReplaced = false
 
         private static let patience = 3
@@ -30,24 +30,24 @@ extension QUICConnection {
             (hasHeard, hasProgress) = (false, false)
         }
 
-        /// True when a new connection may do better. The path may have begun to drop large packets, which a new one finds out, while the
-        /// library never makes its packets smaller; the peer may have been started again and know nothing of this one.
+        /// True if a new connection may work better. The path may have started to drop large packets, and ngtcp2 never lowers a
+        /// connection's packet size. Or the peer may have restarted and lost this connection.
         var isFailing: Bool {
             (stuckLooks >= Self.patience && !hasProgress) || (isDoubted && isInUse && silentLooks >= 1 && !hasHeard)
         }
     }
 }
 
-/// Looks after connections that live, and serve nobody well any more. A new one takes a round trip; what was on its way is repaired as
-/// after any loss.
+/// Replaces connections that are open but no longer work. A new connection takes one round trip, and data in flight is recovered as after
+/// any loss.
 extension QUICEndpoint {
     private static let period = Duration.seconds(1)
-    /// Who looks later than this has stood still: a suspended machine, a stopped process.
+    /// A check that runs this late shows that the process stalled, for example because the machine was suspended.
     private static let standstill = Duration.milliseconds(1_500)
-    /// From then on the library waits more than a second before it tries again.
+    /// After this long, ngtcp2 waits more than a second before it retransmits the Initial packet.
     private static let unansweredAttempt = Duration.milliseconds(900)
 
-    /// Looks at every connection once a second.
+    /// Schedules the check of all connections, once a second.
     func careLater() {
         let due = Instant.now + Self.period
         care = loop.schedule(at: due) { [self] in
@@ -57,11 +57,11 @@ extension QUICEndpoint {
         }
     }
 
-    /// Both ends take the pause for the latency of the path, and would send a few packets every some seconds for a minute.
+    /// Both ends would mistake the stall for path latency, and send only a few packets every few seconds for a minute.
     private func renewAfterStandstill(_ late: Duration) {
         guard counters.connections > 0 else { return }
-        logger.info("QUIC: this process stood still for \(late.milliseconds) ms; connecting anew")
-        closeConnections(because: "stood still")
+        logger.info("QUIC: this process stalled for \(late.milliseconds) ms; reconnecting")
+        closeConnections(because: "process stalled")
     }
 
     private func lookAtConnections() {
@@ -73,43 +73,43 @@ extension QUICEndpoint {
         }
     }
 
-    /// Dials beside a connection that fails. It is kept until the new one is there: perhaps the path was cut, and comes back.
+    /// Starts a replacement for a failing connection. The old one is kept until the new one is established, because the path may recover.
     private func replace(_ connection: QUICConnection, of peer: QUICPeer) {
         guard !peer.connections.contains(where: { $0.phase == .handshaking }) else { return }
         connection.care.isBeingReplaced = true
         connect(peer)
     }
 
-    /// A new connection is there: ends those in whose place it was made.
+    /// Closes the failing connections that a new one replaces.
     func endReplaced(by connection: QUICConnection, of peer: QUICPeer) {
         for other in peer.connections where other !== connection && other.care.isFailing {
-            logger.info("QUIC: a new connection to \(peer.address) works, over the old one nothing got through")
+            logger.info("QUIC: replaced an unresponsive connection to \(peer.address)")
             end(other, .closed(QUICEndpoint.reconnecting, "replaced"))
         }
     }
 
-    /// Gives up the attempts to replace a connection over which things get through again.
+    /// Cancels the replacement of a connection that has recovered.
     func keepIfBack(_ connection: QUICConnection) {
         guard connection.care.isBeingReplaced, !connection.care.isFailing, let peer = connection.peer else { return }
         connection.care.isBeingReplaced = false
         for attempt in peer.connections where attempt.phase == .handshaking && attempt.role == .client && !attempt.hasCompleted {
-            end(attempt, .closed(QUICEndpoint.superseded, "the old connection is back"))
+            end(attempt, .closed(QUICEndpoint.superseded, "the old connection recovered"))
         }
     }
 
-    /// The member at `address` does not answer. If what is sent over its connections gets no answer either, new ones are made: it may have
-    /// been started again and know nothing of them.
+    /// Marks the member at `address` as suspected. Its connections are replaced if data sent on them gets no response, because it may have
+    /// restarted and lost them.
     func renewConnections(to address: Address) {
         loop.preconditionCurrent()
         guard !isClosing, let peer = peers[address] else { return }
         for connection in peer.connections { connection.care.isDoubted = true }
     }
 
-    /// The member at `address` is there again, as others say. The pauses that its absence has led to are over: those between attempts,
-    /// and those in which the library repeats the first packet of one. `attemptsPerMinute` still holds.
+    /// Resets the backoff for a member that gossip reports as alive again, both between connection attempts and between retransmissions of
+    /// an Initial packet. `attemptsPerMinute` still applies.
     func endPauses(towards address: Address) {
         loop.preconditionCurrent()
-        // An attempt that finds no room would drop what waits.
+        // An attempt that hits the connection limit would drop the queued data.
         guard !isClosing, let peer = peers[address], counters.connections < configuration.connections else { return }
         (peer.failures, peer.notBefore) = (0, .zero)
         if let retry = peer.retry.take() {
@@ -120,9 +120,9 @@ extension QUICEndpoint {
         let sleeper = peer.connections.first {
             $0.role == .client && !$0.hasCompleted && $0.keeping.heardAt == .zero && now - $0.startedAt > Self.unansweredAttempt
         }
-        // Who is called back was there a moment ago.
+        // A peer that is being called back was reachable a moment ago.
         guard let sleeper, peer.callBack == nil else { return }
-        // The new one first: with the last connection goes all that waits for one.
+        // Start the new attempt first, because closing the last connection drops the queued data.
         let before = peer.connections.count
         connect(peer)
         if peer.connections.count > before { end(sleeper, .closed(QUICEndpoint.superseded, "the peer is back")) }

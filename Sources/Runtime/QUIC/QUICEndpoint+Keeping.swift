@@ -2,33 +2,34 @@ import CNgtcp2
 import PatinaIO
 import PatinaProtocol
 
-/// Which connections are kept alive while nothing is sent. Probes go to every member in turn, so that a node which kept all would pay
-/// memory and keep-alives for each member of its cluster.
+/// Decides which idle connections are kept alive. SWIM probes every member in turn, so keeping all connections would cost memory and
+/// keep-alives for each member of the cluster.
 ///
-/// Each end decides for itself, and a connection *expires* only when neither keeps it. That is no failure: the next may be made at once.
+/// Each end decides for itself, and a connection *expires* only if neither keeps it. Expiry is not a failure, so reconnecting has no
+/// backoff.
 extension QUICEndpoint {
-    /// Keeps the connection to an address that something was just sent to, for `keepTime`, also beyond `idleConnections`. When it expires
-    /// after that, the peer is told lost, so that the owner can ask again.
+    /// Keeps the connection to `address` alive for `keepTime`, even beyond `idleConnections`. If it expires afterwards, the peer is
+    /// reported as lost, so that the owner can ask again.
     func keepConnection(to address: Address, now: Instant) {
         loop.preconditionCurrent()
         peers[address]?.keptUntil = now + configuration.keepTime
     }
 
-    /// The last connection to a peer has expired.
+    /// Handles the expiry of the last connection to a peer.
     func expired(_ peer: QUICPeer) {
         (peer.failures, peer.attempts) = (0, [])
         if peer.keptUntil.take() != nil { note(.peerLost(peer.address)) }
         if peer.hasWork { connect(peer) }
     }
 
-    /// Closes the connections that the other end may have forgotten by the time that a packet gets there.
+    /// Closes connections that could reach the peer's idle timeout before the next packet arrives there.
     func closeExpiring(of peer: QUICPeer) {
         while let active = peer.active, active.keeping.period == nil, active.isAtRest, active.keeping.isExpiring(now: .now) {
             end(active, .closed(Self.unused, "not in use"))
         }
     }
 
-    /// Whether a connection ends for no other reason than that nobody had a use for it.
+    /// Whether a connection ended only because it was unused.
     func hasExpired(_ connection: QUICConnection, _ reason: ConnectionEnd) -> Bool {
         guard connection.keeping.period == nil, connection.isAtRest else { return false }
         switch reason {
@@ -42,28 +43,28 @@ extension QUICEndpoint {
 }
 
 extension QUICConnection {
-    /// Times are in nanoseconds, as the library has them.
+    /// The keep-alive state of a connection. Durations are in nanoseconds, as in ngtcp2.
     struct Keeping {
-        /// It was made when the endpoint had its `idleConnections` already, and by no call back.
+        /// The connection was established beyond `idleConnections`, and not by a call back.
         var isSurplus = false
-        /// The shorter one of both ends.
+        /// The smaller of the two ends' idle timeouts.
         var idleTimeout: Int64 = 0
-        /// When the last packet came.
+        /// When the last packet arrived.
         var heardAt = Instant.zero
-        /// Between two keep-alives; nil: this end sends none.
+        /// The keep-alive interval; nil if this end sends none.
         var period: Int64?
 
-        /// From then on an answer is overdue. The library would count from the last packet that was sent, lost or not.
+        /// When a response becomes overdue. ngtcp2 would count from the last packet sent, even if it was lost.
         var overdueAt: Instant { Instant(nanoseconds: heardAt.nanoseconds + idleTimeout / 2) }
 
         func silence(now: Instant) -> Int64 { now.nanoseconds - heardAt.nanoseconds }
         func isExpiring(now: Instant) -> Bool { silence(now: now) > idleTimeout / 4 * 3 }
     }
 
-    /// Nothing is under way that its end would lose.
+    /// Closing the connection would lose nothing.
     var isAtRest: Bool { phase == .established && sessionCount == 0 && messageCount == 0 && assembledBytes == 0 }
 
-    /// The handshake is over.
+    /// Initialises the keep-alive state after the handshake.
     func beginKeeping(now: Instant) {
         let own = endpoint.configuration.idleTimeout.nanoseconds
         let theirs = Int64(clamping: ngtcp2_conn_get_remote_transport_params(handle)?.pointee.max_idle_timeout ?? 0)
@@ -72,8 +73,8 @@ extension QUICConnection {
             idleTimeout: theirs > 0 ? min(own, theirs) : own, heardAt: now)
     }
 
-    /// Begins or stops to send keep-alives, as its use has changed. One without an answer is soon followed by another: ngtcp2 0.12 does
-    /// not send it again, and the other end may send none.
+    /// Starts or stops keep-alives according to the connection's use. An unanswered keep-alive is repeated sooner, because ngtcp2 0.12 does
+    /// not retransmit it and the other end may send none.
     func weighKeepAlive(now: Instant) {
         guard phase == .established, let peer else { return }
         let isWanted = sessionCount > 0 || (peer.active === self && (!keeping.isSurplus || now < peer.keptUntil ?? now))

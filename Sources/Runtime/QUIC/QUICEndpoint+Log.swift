@@ -1,9 +1,9 @@
 import CNgtcp2
 import PatinaProtocol
 
-/// Why connections ended, in words.
+/// Logs why connections ended.
 extension QUICEndpoint {
-    /// Logs the end of a connection. A refusal, by either side, is a warning that names the address and the reason.
+    /// Logs the end of a connection. A rejection by either side is a warning with the address and the reason.
     func describe(_ reason: ConnectionEnd, of connection: QUICConnection) {
         let remote = connection.remote
         let isHandshake = connection.phase == .handshaking
@@ -11,12 +11,12 @@ extension QUICEndpoint {
         case .failed(let code) where isHandshake && code == NGTCP2_ERR_CRYPTO:
             let alert = tlsAlert(ngtcp2_conn_get_tls_alert(connection.handle))
             let why = connection.tls.verdict.map { "\($0) (TLS alert: \(alert))" } ?? "TLS alert: \(alert)"
-            let hope = isUnproven(connection, reason) ? "; it is called back, and may show as a server that it is a member" : ""
+            let hope = isUnproven(connection, reason) ? "; calling it back, so that it can prove its membership as a server" : ""
             warn(of: remote, "refused the \(connection.role == .client ? "server" : "client") at \(remote): \(why)\(hope)")
         case .failed(let code):
             warn(of: remote, "the connection with \(remote) failed: \(libraryError(code))")
         case .closedByPeer where isGivenUp(patina_ngtcp2_close_reason(connection.handle)):
-            logger.debug("QUIC: \(remote) gave up a connection in its handshake, as when both call at once and one connection is kept")
+            logger.debug("QUIC: \(remote) abandoned a handshake, which is normal when both sides connect at once")
         case .closedByPeer:
             let words = closeWords(patina_ngtcp2_close_reason(connection.handle))
             if isHandshake, connection.role == .client {
@@ -26,13 +26,13 @@ extension QUICEndpoint {
             }
         case .reset:
             counters.resetsReceived += 1
-            logger.info("QUIC: \(remote) has forgotten the connection (stateless reset)")
+            logger.info("QUIC: \(remote) sent a stateless reset; it no longer knows the connection")
         case .idle:
             if connection === connection.peer?.active {
-                logger.info("QUIC: lost \(remote): nothing came for \(configuration.idleTimeout)")
+                logger.info("QUIC: lost \(remote): nothing received for \(configuration.idleTimeout)")
             }
         case .unanswered:
-            // Of a member that is down this is told again and again.
+            // Debug level, because this recurs for as long as a member is down.
             logger.debug("QUIC: no handshake with \(remote) within \(configuration.connectTimeout)")
         case .dropped:
             logger.debug("QUIC: dropped a connection with \(remote)")
@@ -41,7 +41,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// Whoever is refused comes again every few seconds, mostly from another port: that is one line, and then a count.
+    /// A rejected peer retries every few seconds, mostly from a new port, so this logs one line per host and then a count.
     func warn(of remote: Address, _ words: String) {
         let host = Address(high: remote.high, low: remote.low, port: 0)
         guard var line = refusals.line(words, of: "\(host)", now: .now) else { return }
@@ -49,7 +49,8 @@ extension QUICEndpoint {
         logger.warning("QUIC: \(words)", metadata: line)
     }
 
-    /// Before a handshake is over QUIC hides why an application closes, behind APPLICATION_ERROR (RFC 9000, 10.2.3). Refusals are alerts.
+    /// During the handshake QUIC replaces an application's close code with APPLICATION_ERROR (RFC 9000, 10.2.3). Rejections are TLS alerts
+    /// instead.
     private func isGivenUp(_ error: ngtcp2_ccerr) -> Bool {
         withUnsafePointer(to: error, patina_ngtcp2_is_of_application) == 0 && error.error_code == 0xC
     }
@@ -64,7 +65,7 @@ extension QUICEndpoint {
                 "transport error 0x\(String(error.error_code, radix: 16))"
             }
         if let reason = error.reason, error.reasonlen > 0 {
-            // The peer chose these bytes: nothing but printable ASCII goes into the log.
+            // These bytes are untrusted, so only printable ASCII is logged.
             let printable = UnsafeBufferPointer(start: reason, count: min(error.reasonlen, 200)).map { 32...126 ~= $0 ? $0 : 63 }
             words += ", \"\(String(decoding: printable, as: UTF8.self))\""
         }

@@ -2,7 +2,7 @@ import CNgtcp2
 import PatinaIO
 import PatinaProtocol
 
-/// The lives of connections: made, established, ended.
+/// The lifecycle of connections: dialling, establishing and closing.
 extension QUICEndpoint {
     /// Tries to connect to a peer, now or when its backoff is over.
     func connect(_ peer: QUICPeer) {
@@ -35,7 +35,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// A pause is over.
+    /// Connects after a backoff, if a connection is still needed.
     func connectIfWanted(_ peer: QUICPeer) {
         if peer.callBack != nil || (peer.hasWork && peer.connections.isEmpty) { connect(peer) }
     }
@@ -44,7 +44,7 @@ extension QUICEndpoint {
         guard counters.connections < configuration.connections else {
             throw .configuration("the limit of \(configuration.connections) connections is reached")
         }
-        // Who is called back has to find the connection under the address that it called.
+        // A peer that is called back must see the connection come from the address that it dialled.
         let socket = callBack == nil ? socket(towards: address) : socket
         guard address.canBeDialled, let path = NetworkPath(from: socket, to: address) else {
             throw .configuration("a socket bound to \(localAddress) cannot reach it")
@@ -52,7 +52,7 @@ extension QUICEndpoint {
         return try QUICConnection(connecting: address, from: callBack?.source, path: path, endpoint: self, now: now)
     }
 
-    /// The socket to call from. An address of one family says nothing of how the other is reached.
+    /// The socket to connect from. A source address of one family does not apply to the other family.
     private func socket(towards address: Address) -> UDPSocket {
         guard let callingSocket else { return socket }
         let source = callingSocket.localAddress
@@ -60,7 +60,7 @@ extension QUICEndpoint {
         return reaches ? callingSocket : socket
     }
 
-    /// Takes note of how far a handshake has come.
+    /// Advances the connection's state after handshake progress.
     func advance(_ connection: QUICConnection) {
         guard connection.phase == .handshaking, connection.hasCompleted else { return }
         switch connection.role {
@@ -75,7 +75,7 @@ extension QUICEndpoint {
     }
 
     private func established(_ connection: QUICConnection) {
-        guard let peer = connection.peer else { preconditionFailure("an established connection has a peer") }
+        guard let peer = connection.peer else { preconditionFailure("an established connection must have a peer") }
         let now = Instant.now
         connection.phase = .established
         connection.establishedAt = now
@@ -98,11 +98,11 @@ extension QUICEndpoint {
         settle(peer)
     }
 
-    /// Whether an older connection has no use any more now that the peer has connected to us.
+    /// Whether an older connection is obsolete now that the peer has opened a new one.
     ///
-    /// A peer that connects although it holds a connection has forgotten that one: it was started again. There are two exceptions. One is a
-    /// simultaneous open, when each began before it heard of the other: then both live, and both ends use the same one. The other is a
-    /// host with several addresses, whose peers may call it by each: by the one that they were given, and by the one that it tells.
+    /// A peer that connects again has normally restarted and lost the old connection. There are two exceptions. In a simultaneous open both
+    /// connections stay, and both ends use the same one. And a host with several addresses may be dialled at each, such as its bootstrap
+    /// address and its advertised address.
     func isObsolete(_ other: QUICConnection, since accepted: QUICConnection) -> Bool {
         switch other.role {
         case .server: other.source == accepted.source
@@ -111,7 +111,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// After a change of a peer's connections: keeps the right ones alive, and sends what waits.
+    /// Updates keep-alives and sends queued data after a peer's connections changed.
     private func settle(_ peer: QUICPeer) {
         for connection in peer.connections where connection.isUsable {
             connection.weighKeepAlive(now: .now)
@@ -119,7 +119,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// Ends a connection: tells the peer where that makes sense, the listener what is lost, and the log who was refused and why.
+    /// Ends a connection: notifies the peer if possible, reports lost sessions to the listener, and logs the reason.
     func end(_ connection: QUICConnection, _ reason: ConnectionEnd) {
         guard connection.phase != .ended else { return }
         let now = Instant.now
@@ -140,7 +140,7 @@ extension QUICEndpoint {
         case (.handshaking, .client): counters.handshakesFailed += 1
         case (.established, _):
             if case .closed = reason {} else if !hasExpired { counters.connectionsLost += 1 }
-        case (.ended, _): preconditionFailure("a connection ends once")
+        case (.ended, _): preconditionFailure("a connection must end only once")
         }
         let lostStreams = connection.abandonStreams()
         if isUnproven { callBack(connection.remote, from: connection.source) }
@@ -151,14 +151,14 @@ extension QUICEndpoint {
         } else if peer.connections.isEmpty {
             fail(peer, lifetime: before == .established ? now - connection.establishedAt : nil, now: now)
         } else {
-            // Calling back was in vain; whoever is called later for another reason is judged as others are.
+            // The call back failed. A later connection for another reason is verified in the normal way.
             if before == .handshaking, connection.role == .client { peer.callBack = nil }
             if lostStreams { note(.peerLost(peer.address)) }
             settle(peer)
         }
     }
 
-    /// Leaves a trace of a connection for late packets, for three probe timeouts.
+    /// Keeps the closing state of a connection for three probe timeouts, to respond to late packets.
     private func retire(_ connection: QUICConnection, _ reason: ConnectionEnd, packet: [UInt8]?) {
         let ids = connection.localIDs
         switch reason {
@@ -174,11 +174,11 @@ extension QUICEndpoint {
         }
     }
 
-    /// The last connection to a peer is gone, or none could be made: what waited for it is dropped, and the next try must wait.
+    /// Handles the loss of a peer's last connection, or a failed attempt: drops the queued data and starts the backoff.
     private func fail(_ peer: QUICPeer, lifetime: Duration?, now: Instant) {
         if let lifetime, lifetime >= configuration.backoffMaximum { peer.failures = 0 }
         peer.failures += 1
-        // Nobody asked for a stranger who was called back.
+        // The owner never asked for a peer that was only being called back, so its loss is not reported.
         let isUnknown = peer.callBack != nil && !peer.hasWork
         peer.callBack = nil
         let doubled = configuration.backoffMinimum.nanoseconds << min(Int64(peer.failures - 1), 20)
@@ -200,7 +200,7 @@ extension QUICEndpoint {
         if !isClosing, !isUnknown { note(.peerLost(peer.address)) }
     }
 
-    /// Forgets peers that are not connected and not waited for.
+    /// Removes peers that have no connection, queued data or backoff state.
     func forgetIdlePeers() {
         let now = Instant.now
         peers = peers.filter { _, peer in

@@ -2,19 +2,19 @@ import CNgtcp2
 import PatinaIO
 import PatinaProtocol
 
-/// What comes in: packets of connections, beginnings of new ones, and noise.
+/// The receive path: routes packets to their connections, accepts new connections and discards the rest.
 extension QUICEndpoint {
-    /// Packets, or batches of them, that are read in one go; then what came of them is written, and other descriptors have their turn.
+    /// The number of reads per event. The resulting packets are then sent, and other descriptors get their turn.
     private static let readings = 16
 
-    /// Reads what a socket has, and does one round of writing for all of it.
+    /// Reads the available packets, followed by one round of writing.
     func read(_ socket: UDPSocket) {
         perform {
             for _ in 0..<Self.readings {
                 switch socket.receive() {
                 case .packets(let arrival): received(arrival, at: socket)
                 case .nothing: return
-                // Of a packet that was sent earlier, as a rule; asking has cleared it.
+                // Usually an ICMP error for an earlier packet. Reading it has cleared it.
                 case .failed(let code): logger.debug("QUIC: reading the socket: \(SystemError("recvmsg", code: code).reason)")
                 }
             }
@@ -32,7 +32,7 @@ extension QUICEndpoint {
     }
 
     private func receive(_ packet: UnsafeRawBufferPointer, from remote: Address, to local: Address?, at socket: UDPSocket) {
-        // The other socket may be on a network from which nobody is meant to get in.
+        // The source socket may be on a network from which no connections should be accepted.
         let takesCalls = socket === self.socket
         counters.packetsReceived += 1
         counters.bytesReceived += UInt64(packet.count)
@@ -47,7 +47,7 @@ extension QUICEndpoint {
         guard let id = ConnectionID(UnsafeRawBufferPointer(start: header.dcid, count: header.dcidlen)) else { return ignore() }
         switch routes[id] {
         case .open(let connection):
-            // Migration is off: a connection's packets come from where it was made.
+            // Migration is disabled, so packets must come from the connection's original address.
             guard connection.remote == remote, connection.path.socket === socket else { return ignore() }
             let now = Instant.now
             connection.care.hear()
@@ -81,10 +81,10 @@ extension QUICEndpoint {
         }
     }
 
-    /// A short packet of no connection that we know: the end of one that the peer has forgotten, a packet of one that we have
-    /// forgotten, or noise.
+    /// Handles a short-header packet with an unknown connection ID: a stateless reset from the peer, a packet of a connection that this end
+    /// has lost, or noise.
     private func receiveStray(_ packet: UnsafeRawBufferPointer, id: ConnectionID, from remote: Address, to local: Address?, answers: Bool) {
-        // A stateless reset carries no ID, so each connection with the sender gets to look at it.
+        // A stateless reset has no connection ID, so every connection with the sender must try it.
         if let peer = peers[remote] {
             for connection in peer.connections where connection.phase != .ended {
                 read(packet, by: connection)
@@ -92,8 +92,8 @@ extension QUICEndpoint {
             }
         }
         ignore()
-        // The answer is shorter than the packet, so that two endpoints cannot echo for ever. The bit that is fixed in QUIC
-        // version 1 tells nothing: the library greases it (RFC 9287).
+        // The reset is shorter than the packet, so that two endpoints cannot reset each other indefinitely. The fixed bit of QUIC version 1
+        // cannot be checked, because ngtcp2 greases it (RFC 9287).
         guard answers, packet.count >= 40, answerLimit.take(now: .now) != nil else { return }
         var token = [UInt8](repeating: 0, count: 16)
         var cid = id.cid
@@ -107,7 +107,7 @@ extension QUICEndpoint {
         answer(Array(reset[..<written]), to: remote, from: local, over: socket)
     }
 
-    /// A long packet of no connection that we know: perhaps the first of a new one.
+    /// Handles a long-header packet with an unknown connection ID, which may start a new connection.
     private func accept(_ packet: UnsafeRawBufferPointer, from remote: Address, to local: Address?) {
         var header = ngtcp2_pkt_hd()
         guard ngtcp2_accept(&header, packet.baseAddress?.assumingMemoryBound(to: UInt8.self), packet.count) == 0, !isClosing,
@@ -137,7 +137,7 @@ extension QUICEndpoint {
         }
     }
 
-    /// The destination ID of the client's very first packet, which a Retry token of ours vouches for.
+    /// Verifies a Retry token, and returns the client's original destination connection ID.
     private func verify(_ token: ngtcp2_vec, of header: ngtcp2_pkt_hd, _ remote: SocketAddress) -> ngtcp2_cid? {
         var original = ngtcp2_cid()
         var destination = header.dcid
@@ -147,7 +147,7 @@ extension QUICEndpoint {
         return result == 0 ? original : nil
     }
 
-    /// Many handshakes are half open: the newcomer must show that it receives what is sent to its address.
+    /// Sends a Retry packet when many handshakes are incomplete, so that the client must validate its address.
     private func demandProof(_ header: ngtcp2_pkt_hd, _ storage: SocketAddress, _ remote: Address, from local: Address?) {
         guard answerLimit.take(now: .now) != nil else {
             counters.handshakesRefused += 1
@@ -169,7 +169,7 @@ extension QUICEndpoint {
         answer(Array(packet[..<written]), to: remote, from: local, over: socket)
     }
 
-    /// A packet of another version of QUIC that is long enough to begin a connection is told which version we speak.
+    /// Sends Version Negotiation for a packet of another QUIC version that is long enough to start a connection.
     private func offerVersion(_ header: ngtcp2_version_cid, _ packet: UnsafeRawBufferPointer, to remote: Address, from local: Address?) {
         ignore()
         guard packet.count >= 1_200, answerLimit.take(now: .now) != nil else { return }
@@ -186,9 +186,9 @@ extension QUICEndpoint {
         packet.withUnsafeBytes { send($0, segment: $0.count, packets: 1, to: storage, address: remote, from: local, over: socket) }
     }
 
-    /// The token by which the peer of `id` will recognise a stateless reset of ours.
+    /// Writes the stateless reset token for connection ID `id`.
     func writeResetToken(_ token: UnsafeMutableRawBufferPointer, for id: UnsafePointer<ngtcp2_cid>) {
-        precondition(token.count == 16, "a stateless reset token has 16 bytes")
+        precondition(token.count == 16, "a stateless reset token must have 16 bytes")
         let result = ngtcp2_crypto_generate_stateless_reset_token(
             token.baseAddress?.assumingMemoryBound(to: UInt8.self), tls.resetSecret, tls.resetSecret.count, id)
         precondition(result == 0, "the crypto library cannot derive a key")

@@ -2,7 +2,7 @@ import CNgtcp2
 import PatinaIO
 import PatinaProtocol
 
-/// What the owner asks for.
+/// The operations that the endpoint's owner calls to send data.
 extension QUICEndpoint {
     /// Sends an unreliable datagram of at most `limits.datagramBytes`; a longer one is dropped and counted.
     public func sendDatagram(to address: Address, _ bytes: [UInt8]) {
@@ -39,11 +39,10 @@ extension QUICEndpoint {
         pursue(peer)
     }
 
-    /// Opens a session under a number of the caller's choice (`initiator == .node`) that must not be in use.
-    /// `sessionLost` tells when it cannot be had.
+    /// Opens a session under an unused ID of the caller's choice (`initiator == .node`). A failure is reported as `sessionLost`.
     public func openSession(_ session: SessionID, to address: Address) {
         loop.preconditionCurrent()
-        precondition(session.initiator == .node, "the endpoint numbers the sessions that peers open")
+        precondition(session.initiator == .node, "only the endpoint assigns IDs to sessions that peers open")
         precondition(sessions[session] == nil, "session \(session.number) is open already")
         counters.sessionsOpened += 1
         let peer = isClosing ? nil : peer(at: address)
@@ -60,8 +59,8 @@ extension QUICEndpoint {
         pursue(peer)
     }
 
-    /// Writes to a session, in order. Does nothing when the session is over or finished. A session whose peer does not take
-    /// what is written, until `queuedBytes` wait for it, is reset and told lost.
+    /// Writes to a session, in order. Does nothing if the session is closed or finished. If the peer stops reading until `queuedBytes` are
+    /// queued, the session is reset and reported as lost.
     public func writeSession(_ session: SessionID, _ bytes: [UInt8]) {
         loop.preconditionCurrent()
         guard let entry = sessions[session], !entry.stream.isFinished, !bytes.isEmpty else { return }
@@ -76,7 +75,7 @@ extension QUICEndpoint {
         write(entry)
     }
 
-    /// Says that nothing more will be written; the peer may still write.
+    /// Closes the sending direction of a session. The peer may still write.
     public func finishSession(_ session: SessionID) {
         loop.preconditionCurrent()
         guard let entry = sessions[session], !entry.stream.isFinished else { return }
@@ -84,7 +83,7 @@ extension QUICEndpoint {
         write(entry)
     }
 
-    /// Drops a session in both directions at once. Nothing more is told of it.
+    /// Aborts a session in both directions. No further events are reported for it.
     public func resetSession(_ session: SessionID) {
         loop.preconditionCurrent()
         muteSession(session)
@@ -101,7 +100,7 @@ extension QUICEndpoint {
         sessions.removeValue(forKey: entry.id)
         entry.stream.isAbandoned = true
         if let connection = entry.connection {
-            // The account is settled when the library closes the stream.
+            // The queued bytes are released when ngtcp2 closes the stream.
             connection.shutDownStream(entry.stream.id)
             markDirty(connection)
         } else {
@@ -116,7 +115,7 @@ extension QUICEndpoint {
         return peer
     }
 
-    /// Sees to it that what waits for a peer gets on its way: over the connection that there is, or over a new one.
+    /// Sends a peer's queued data over its active connection, or connects first.
     func pursue(_ peer: QUICPeer) {
         closeExpiring(of: peer)
         if let active = peer.active {

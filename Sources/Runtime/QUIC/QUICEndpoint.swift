@@ -5,20 +5,20 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// One UDP socket that speaks QUIC in both roles, and a second one where calls are to come from another address.
+/// The QUIC transport of a node: one UDP socket for both roles, plus a second one if outgoing connections need another source address.
 ///
-/// Connections are made on demand, one per peer address, and a connection that was accepted from an address serves what is
-/// sent to that address. Confined to one event loop: every member but `bind` and `localAddress` must be used on it (checked).
+/// Connections are opened on demand, one per peer address, and an accepted connection also carries traffic to its address. The endpoint is
+/// confined to one event loop: every member except `bind` and `localAddress` must be used on it, which is checked.
 ///
-/// The library's callbacks and the owner's calls only note what is to be done; `perform` does it when both have returned.
+/// ngtcp2's callbacks and the owner's calls only record work. `perform` does it after both have returned.
 public final class QUICEndpoint: @unchecked Sendable {
-    /// Told what arrives, as the events that a node takes: datagrams, whole messages of at most `limits.messageBytes`, sessions and their
-    /// bytes, and peers that are lost, behind their sessions. Of a session that the owner has reset nothing more is told.
+    /// Receives node events: datagrams, complete messages of at most `limits.messageBytes`, sessions and their bytes, and lost peers, which
+    /// come after their lost sessions. A session that the owner has reset produces no further events.
     ///
-    /// Called on the endpoint's event loop, never from inside a call of the owner into the endpoint, so that it may call back freely.
+    /// It is called on the endpoint's event loop, never from within a call into the endpoint, so it may call the endpoint freely.
     public typealias Listener = @Sendable (Event) -> Void
 
-    /// The error code of streams that are reset, and of connections that this endpoint closes because it prefers another.
+    /// Application error codes for resetting streams and closing connections.
     static let streamRefused: UInt64 = 1
     static let superseded: UInt64 = 1
     static let shuttingDown: UInt64 = 0
@@ -33,7 +33,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     let loop: EventLoop
     let logger: Logger
     let socket: UDPSocket
-    /// For calls of ours, where `QUICConfiguration.source` asks for it.
+    /// The socket for outgoing connections, if `QUICConfiguration.source` requires one.
     let callingSocket: UDPSocket?
     let tls: TLSContext
     private let listener: Listener
@@ -41,16 +41,16 @@ public final class QUICEndpoint: @unchecked Sendable {
     var peers: [Address: QUICPeer] = [:]
     var routes: [ConnectionID: PacketRoute] = [:]
     var sessions: [SessionID: QUICSession] = [:]
-    /// Bytes that wait for any peer, or for its acknowledgement.
+    /// The queued and unacknowledged bytes of all peers.
     var queuedBytes = 0
-    /// Bytes of messages that are not whole, of all peers.
+    /// The bytes of incomplete messages from all peers.
     var assembledBytes = 0
     private var nextPeerSession: UInt64 = 0
-    /// Sessions that the owner reset while news of them was waiting.
+    /// Sessions that the owner reset while their events were still queued.
     private var mutedSessions: Set<SessionID> = []
-    /// Kept until the library and the owner have both returned.
+    /// Events that are queued until ngtcp2 and the owner have both returned.
     private var events = Queue<Event>()
-    /// The last of them, while further packets may add to it.
+    /// The data of the last session event, which further packets may extend.
     private var gathered: [UInt8] = []
     private var gatheredSession: SessionID?
     private var dirty: [QUICConnection] = []
@@ -64,10 +64,10 @@ public final class QUICEndpoint: @unchecked Sendable {
     var answerLimit: RateLimit
     var warningLimit: RateLimit
     var callBackLimit: RateLimit
-    /// Why connections failed.
+    /// Rate-limits the log lines about failed connections.
     var refusals = CauseLog()
 
-    /// Where packets are written before they are sent, and where streams point the library at their data.
+    /// The buffer for outgoing packets, and the vectors that pass stream data to ngtcp2.
     let scratch: UnsafeMutablePointer<UInt8>
     let vectors: UnsafeMutableBufferPointer<ngtcp2_vec>
 
@@ -103,10 +103,10 @@ public final class QUICEndpoint: @unchecked Sendable {
         vectors.deallocate()
     }
 
-    /// Binds the socket and begins to answer.
+    /// Binds the socket and starts accepting connections.
     /// - Parameters:
-    ///   - loop: on which everything happens.
-    ///   - listener: must not keep the owner alive that keeps the endpoint.
+    ///   - loop: the loop that the endpoint is confined to.
+    ///   - listener: must not retain the endpoint's owner, or they would form a cycle.
     /// - Throws: `QUICError`.
     public static func bind(
         _ configuration: QUICConfiguration, on loop: EventLoop, listener: @escaping Listener, logger: Logger
@@ -124,7 +124,7 @@ public final class QUICEndpoint: @unchecked Sendable {
     }
 
     private func startReading() throws(SystemError) {
-        // The socket keeps its endpoint until it is closed.
+        // The watch retains the endpoint until the socket is closed.
         do throws(SystemError) {
             for socket in sockets { watches.append(try loop.watch(socket.descriptor, for: .readable) { [self] _ in read(socket) }) }
         } catch {
@@ -135,7 +135,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         careLater()
     }
 
-    /// Forgets from time to time what nobody needs any more.
+    /// Periodically removes idle peers.
     private func sweepLater() {
         sweep = loop.schedule(after: .seconds(30)) { [self] in
             forgetIdlePeers()
@@ -145,17 +145,17 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     // MARK: the loop of work
 
-    /// Notes what the listener is to be told.
+    /// Queues an event for the listener.
     func note(_ event: Event) {
         endGathering()
         events.append(event)
         scheduleWork()
     }
 
-    /// Bytes of a session that are told at once, at most. Nothing waits for more than has arrived.
+    /// The maximum size of one session event. Delivery never waits for more data.
     private static let gatheredBytes = 64 << 10
 
-    /// Notes bytes of a session. Those of packets that follow each other make one event: an event costs more than a packet does.
+    /// Queues session data. Consecutive packets are merged into one event, because an event costs more than a packet.
     func note(_ bytes: UnsafeBufferPointer<UInt8>, of session: SessionID) {
         if gatheredSession == session, gathered.count + bytes.count <= Self.gatheredBytes {
             gathered.reserveCapacity(Self.gatheredBytes)
@@ -189,7 +189,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    /// Runs `body`, then tells the listener and writes to the peers what came of it.
+    /// Runs `body`, then delivers the queued events and writes pending packets.
     func perform(_ body: () -> Void) {
         isWorking = true
         body()
@@ -231,7 +231,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    /// Hands packets to the kernel. What it refuses is lost, as on any network, and counted.
+    /// Passes packets to the kernel. Packets that it rejects are counted and treated as network loss.
     func send(
         _ bytes: UnsafeRawBufferPointer, segment: Int, packets: Int, to remote: SocketAddress, address: Address,
         from source: Address?, over socket: UDPSocket
@@ -248,17 +248,17 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    /// Logs a warning that a stranger, or a broken network, could cause again and again.
+    /// Logs a rate-limited warning, for conditions that an unknown host or a broken network can trigger repeatedly.
     func warn(_ message: @autoclosure () -> String) {
         guard let suppressed = warningLimit.take(now: .now) else { return }
-        logger.warning("QUIC: \(message())\(suppressed > 0 ? " (\(suppressed) more warnings were left out)" : "")")
+        logger.warning("QUIC: \(message())\(suppressed > 0 ? " (\(suppressed) more warnings were suppressed)" : "")")
     }
 
     // MARK: sessions
 
-    /// A peer opened a session: gives it a number and tells the listener.
+    /// Assigns an ID to a session that a peer opened, and reports it to the listener.
     func acceptSession(on connection: QUICConnection) -> SendStream {
-        guard let peer = connection.peer else { preconditionFailure("no stream data is delivered before the handshake is done") }
+        guard let peer = connection.peer else { preconditionFailure("stream data must not be delivered before the handshake completes") }
         let id = SessionID(.peer, nextPeerSession)
         nextPeerSession += 1
         let stream = SendStream(purpose: .session(id), isFinished: false)
@@ -283,16 +283,16 @@ public final class QUICEndpoint: @unchecked Sendable {
 
     // MARK: closing
 
-    /// Waits at most `drainTimeout` for what is queued, tells every peer that the connection closes, and closes the socket.
-    /// From now on nothing is sent or accepted any more; what arrives is still delivered until the connections close.
-    /// - Returns: completed when the socket is closed.
+    /// Waits at most `drainTimeout` for queued data, closes every connection and then the socket. No new data or connections are accepted.
+    /// Incoming data is still delivered until the connections close.
+    /// - Returns: a promise that completes when the socket is closed.
     @discardableResult
     public func shutdown() -> OneShot<Void> {
         loop.preconditionCurrent()
         guard !isClosing else { return closed }
         isClosing = true
         let deadline = Instant.now + configuration.drainTimeout
-        // Later, because the owner may call this from inside a call of ours.
+        // Deferred, because the owner may call this from the listener.
         loop.execute { self.drain(until: deadline) }
         return closed
     }
@@ -309,7 +309,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         finishClosing()
     }
 
-    /// Closes every connection and tells each peer. What waits for a peer, or is wanted later, makes new ones.
+    /// Closes every connection and notifies each peer. Queued or later data opens new connections.
     public func closeConnections() { closeConnections(because: "closed by an operator") }
 
     func closeConnections(because reason: String) {
@@ -320,7 +320,7 @@ public final class QUICEndpoint: @unchecked Sendable {
         }
     }
 
-    /// Vanishes without a word to the peers, as a process that is killed does. For tests.
+    /// Closes the endpoint without notifying peers, as if the process had been killed. For tests.
     func abandon() {
         loop.preconditionCurrent()
         isClosing = true

@@ -2,35 +2,35 @@ import CNgtcp2
 import PatinaIO
 import PatinaProtocol
 
-/// What an endpoint knows of one peer address: its connections, what waits for one, and when the next may be tried.
+/// The endpoint's state for one peer address: its connections, its send queues and its reconnect backoff.
 final class QUICPeer {
     let address: Address
-    /// Attempts of ours that are under way, and established connections of either role. Two at most times of a simultaneous open.
+    /// Outgoing attempts and established connections of either role. A simultaneous open leaves two.
     private(set) var connections: [QUICConnection] = []
     /// The connection that new messages, datagrams and sessions go to. Both ends choose the same one.
     private(set) var active: QUICConnection?
     var messages = Queue<[UInt8]>()
     var datagrams = Queue<[UInt8]>()
-    /// Sessions that wait for a connection, or for a stream of the peer's allowance.
+    /// Sessions that wait for a connection, or for stream credit from the peer.
     var waitingSessions = Queue<SendStream>()
-    /// Bytes of messages and sessions that wait or are not acknowledged.
+    /// The queued and unacknowledged bytes of messages and sessions.
     var bytes = 0 {
         didSet { endpoint.queuedBytes += bytes - oldValue }
     }
     private unowned let endpoint: QUICEndpoint
-    /// Attempts, or short-lived connections, that failed in a row.
+    /// Consecutive failed attempts and short-lived connections.
     var failures = 0
     var notBefore = Instant.zero
     /// The attempts of the last minute.
     var attempts: [Instant] = []
     var retry: Deadline?
-    /// Until then what is sent to it must not wait for a handshake.
+    /// The connection is kept alive until then, so that sending needs no handshake.
     var keptUntil: Instant?
-    /// It called without showing that it is a member, and is called back: as a server it can show it.
+    /// Set while the peer is called back because it did not prove membership as a client.
     var callBack: CallBack?
 
     struct CallBack {
-        /// The address of ours that it called, when the socket is bound to all of them.
+        /// The local address that the peer dialled, if the socket is bound to the wildcard address.
         let source: Address?
     }
 
@@ -39,7 +39,7 @@ final class QUICPeer {
         self.endpoint = endpoint
     }
 
-    /// Whether so many bytes more may wait, by the bound of this peer and by that of all.
+    /// Whether `count` more bytes fit both this peer's queue limit and the endpoint's.
     func hasRoom(for count: Int) -> Bool {
         bytes + count <= endpoint.configuration.queuedBytes && endpoint.queuedBytes + count <= endpoint.configuration.allQueuedBytes
     }
@@ -56,8 +56,8 @@ final class QUICPeer {
         choose()
     }
 
-    /// Chooses the active connection. After a simultaneous open there are two; the client's first destination ID is known to
-    /// both ends and settles it. The other one is used no more and falls silent.
+    /// Chooses the active connection. After a simultaneous open, the original destination connection ID breaks the tie, since both ends
+    /// know it. The other connection goes idle.
     func choose() {
         active = connections.filter(\.isUsable).min {
             ($0.phase == .established ? 0 : 1, $0.originalID) < ($1.phase == .established ? 0 : 1, $1.originalID)
@@ -65,12 +65,12 @@ final class QUICPeer {
     }
 }
 
-/// A bidirectional stream as its owner sees it.
+/// A sync session: one bidirectional stream to a peer.
 final class QUICSession {
     let id: SessionID
     let peer: QUICPeer
     let stream: SendStream
-    /// Nil while the session waits for one.
+    /// Nil while the session waits for a connection.
     var connection: QUICConnection?
 
     init(id: SessionID, peer: QUICPeer, stream: SendStream, connection: QUICConnection?) {

@@ -1,6 +1,7 @@
 import PatinaProtocol
 
-/// A token bucket: `burst` at once, then `perSecond`. For answers to strangers and for log lines that strangers can cause.
+/// A token bucket that allows `burst` events at once and then `perSecond`. It limits the responses and log lines that unauthenticated hosts
+/// can trigger.
 struct RateLimit {
     private let burst: Int64
     private let perSecond: Int64
@@ -15,7 +16,7 @@ struct RateLimit {
         last = now
     }
 
-    /// Whether one more may happen now: how many could not since the last one that did, or nil when this one must not either.
+    /// Takes a token. Returns the number of events suppressed since the last allowed one, or nil if this one is suppressed too.
     mutating func take(now: Instant) -> Int? {
         let passed = min(max(0, (now - last).nanoseconds), 60_000_000_000)
         last = now

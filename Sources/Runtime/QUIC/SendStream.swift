@@ -2,17 +2,17 @@ import CNgtcp2
 import Glibc
 import PatinaProtocol
 
-/// The first byte that the opener of a stream sends: what the stream is for.
+/// The first byte of every stream, which gives its purpose.
 enum StreamKind: UInt8 {
-    /// Of a one-way stream: messages, each after its length, for as long as the connection lives.
+    /// A unidirectional stream of length-prefixed messages that lasts as long as the connection.
     case messages = 1
-    /// Of a bidirectional stream: one session.
+    /// A bidirectional stream with one session.
     case session = 2
 }
 
-/// Bytes that were given to a stream and are not yet acknowledged.
+/// The unacknowledged bytes of a stream.
 ///
-/// The library keeps pointers into them until the acknowledgement, so they live in memory of their own that never moves.
+/// ngtcp2 keeps pointers into them until they are acknowledged, so they are stored in separate allocations that never move.
 struct SendBuffer: ~Copyable {
     private struct Chunk {
         let base: UnsafeMutablePointer<UInt8>
@@ -30,7 +30,7 @@ struct SendBuffer: ~Copyable {
     var unsent: UInt64 { end - sent }
     var unacknowledged: Int { Int(end - acknowledged) }
 
-    /// - Parameter kind: written before the bytes: the beginning of a stream.
+    /// - Parameter kind: at the start of a stream, the byte to write before `bytes`.
     mutating func append(_ bytes: [UInt8], after kind: StreamKind? = nil) {
         append(bytes, behind: kind == nil ? 0 : 1) { $0.initialize(to: kind?.rawValue ?? 0) }
     }
@@ -54,7 +54,7 @@ struct SendBuffer: ~Copyable {
         end += UInt64(count)
     }
 
-    /// Points `vectors` at what is unsent; tells how many were filled and how many bytes they hold.
+    /// Points `vectors` at the unsent data. Returns how many were filled, and their total size.
     func fill(_ vectors: UnsafeMutableBufferPointer<ngtcp2_vec>) -> (vectors: Int, bytes: UInt64) {
         var filled = 0
         var bytes: UInt64 = 0
@@ -73,7 +73,7 @@ struct SendBuffer: ~Copyable {
         precondition(sent <= end, "a stream cannot have sent more than it was given")
     }
 
-    /// Frees what the peer has; tells how many bytes more than before.
+    /// Frees the data before `offset`. Returns the number of newly acknowledged bytes.
     mutating func acknowledge(to offset: UInt64) -> Int {
         guard offset > acknowledged else { return 0 }
         let gained = Int(offset - acknowledged)
@@ -88,7 +88,7 @@ struct SendBuffer: ~Copyable {
     deinit { for chunk in chunks { chunk.base.deallocate() } }
 }
 
-/// A stream that this endpoint writes to: a lane of messages, or its half of a session.
+/// A stream that this endpoint writes to: a message lane, or the sending half of a session.
 final class SendStream {
     enum Purpose {
         case messages
@@ -96,10 +96,10 @@ final class SendStream {
     }
 
     let purpose: Purpose
-    /// The number on the wire, once it is open.
+    /// The QUIC stream ID, once the stream is open.
     var id: Int64 = -1
     var buffer = SendBuffer()
-    /// What a stream of messages carries; empty for sessions.
+    /// The messages in flight on a lane; empty for sessions.
     var lane = MessageLane()
     /// Nothing will be appended any more.
     var isFinished: Bool
@@ -107,7 +107,7 @@ final class SendStream {
     var finishSent = false
     /// In the queue of streams that have something to write.
     var isReady = false
-    /// Reset by one side: what still arrives is ignored.
+    /// One side reset the stream, so further data is ignored.
     var isAbandoned = false
 
     init(purpose: Purpose, isFinished: Bool) {

@@ -2,22 +2,22 @@ import CGnuTLS
 import CNgtcp2
 import Glibc
 
-/// What certificate files make of an endpoint: whom it shows itself as, and whom it trusts. Nothing changes once it is made.
+/// The immutable TLS credentials of an endpoint, loaded from its certificate files: what it presents and which CAs it trusts.
 ///
-/// Unchecked because the compiler does not know that GnuTLS only reads what is behind the pointers.
+/// `Sendable` is unchecked because the compiler cannot know that GnuTLS only reads through the pointers.
 final class TLSIdentity: @unchecked Sendable {
     let serverCredentials: TLSCredentials
     let clientCredentials: TLSCredentials
-    /// Servers demand a certificate that chains to the authority.
+    /// As a server, require a client certificate that chains to the CA.
     let verifiesClients: Bool
-    /// Clients demand a certificate that chains to the authority and names the address.
+    /// As a client, require a server certificate that chains to the CA and names the address.
     let verifiesServers: Bool
-    /// The same after a restart with the same key file, so that a restarted endpoint can end connections that it forgot.
+    /// Derived from the key file, so that a restarted endpoint can send stateless resets for the connections that it lost.
     let resetSecret: [UInt8]
 
-    /// Reads the files; blocks.
+    /// Reads the files. Blocks.
     ///
-    /// - Throws: `QUICError.file` for a file that is missing, unreadable or unfit; `QUICError.library`.
+    /// - Throws: `QUICError.file` for a missing, unreadable or invalid file; `QUICError.library`.
     init(_ security: QUICSecurity, reading files: TLSFiles = TLSFiles()) throws(QUICError) {
         serverCredentials = try TLSCredentials(reading: files)
         clientCredentials = try TLSCredentials(reading: files)
@@ -34,7 +34,7 @@ final class TLSIdentity: @unchecked Sendable {
         case .serverTLS(let certificate, let key, let authority):
             let server = QUICKeyPair(certificate: certificate, key: key)
             try serverCredentials.present(server)
-            // Others may demand what this one does not.
+            // Peers may require a client certificate even though this node does not.
             try clientCredentials.present(server)
             if let authority { try clientCredentials.trust(authorityFile: authority) }
             verifiesClients = false
@@ -44,15 +44,15 @@ final class TLSIdentity: @unchecked Sendable {
             try serverCredentials.present(try EphemeralCertificate())
             verifiesClients = false
             verifiesServers = false
-            // There is no secret to derive it from, and nothing that it would protect.
+            // Plaintext mode has no secret to derive this from, and nothing to protect.
             resetSecret = Self.secret(from: Array("patina plaintext".utf8))
         }
     }
 
-    /// What a node shows to those whom it calls: what says that it is a member's, else what it shows as a server.
+    /// The certificate for outgoing connections: the client certificate if it has the member name, otherwise the server certificate.
     private static func caller(_ server: QUICKeyPair, _ client: QUICKeyPair?, _ files: TLSFiles) throws(QUICError) -> QUICKeyPair {
         if let client {
-            // Files that cannot be used are named, also when they are not.
+            // Report unusable client files even if they end up unused.
             try TLSCredentials(reading: files).present(client)
             let certificate = try MemberCertificate(try files.read(client.certificate), of: client.certificate)
             if certificate.isMembers, certificate.isForClients { return client }
@@ -61,13 +61,13 @@ final class TLSIdentity: @unchecked Sendable {
             if let client {
                 throw .file(
                     path: client.certificate,
-                    reason: "does not say that it is a member's: it needs the name \(MemberCertificate.name), as those of `patina tls "
-                        + "client generate` have, or gossip.tls.cert_file has to be for clients as well")
+                    reason: "is not a member certificate: it needs the DNS name \(MemberCertificate.name), which `patina tls client "
+                        + "generate` adds, or gossip.tls.cert_file must allow client authentication")
             }
             throw .file(
                 path: server.certificate,
-                reason: "is for servers alone (extendedKeyUsage), and a node shows it to those whom it calls as well: make one for both "
-                    + "with `patina tls server generate`, or add gossip.tls.client with one of `patina tls client generate`")
+                reason: "allows only server authentication (extendedKeyUsage), but a node also uses it as a client; generate one for "
+                    + "both with `patina tls server generate`, or set gossip.tls.client to one from `patina tls client generate`")
         }
         return server
     }
@@ -81,10 +81,10 @@ final class TLSIdentity: @unchecked Sendable {
     }
 }
 
-/// What all TLS sessions of an endpoint share. Used on the endpoint's loop.
+/// The state that all TLS sessions of an endpoint share. It is used on the endpoint's loop.
 final class TLSContext {
     private let place: RenewedIdentity
-    /// Of the connections that begin from now on; each keeps the one that it began with.
+    /// The identity for new connections. Each connection keeps the one that it started with.
     var identity: TLSIdentity { place.identity }
     /// Signs the tokens of Retry packets.
     let retrySecret: [UInt8]
@@ -92,7 +92,7 @@ final class TLSContext {
 
     var resetSecret: [UInt8] { identity.resetSecret }
 
-    /// TLS 1.3 with the ciphers and groups that QUIC knows.
+    /// TLS 1.3 with the ciphers and groups that QUIC supports.
     private static let algorithms =
         "NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305:+AES-128-CCM:"
         + "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1:+GROUP-SECP521R1:%DISABLE_TLS13_COMPAT_MODE"
@@ -112,7 +112,7 @@ final class TLSContext {
     deinit { gnutls_priority_deinit(priority) }
 }
 
-/// GnuTLS's words for a TLS alert.
+/// The name of a TLS alert.
 func tlsAlert(_ alert: UInt8) -> String {
     gnutls_alert_get_name(gnutls_alert_description_t(rawValue: UInt32(alert))).map { String(cString: $0) } ?? "alert \(alert)"
 }

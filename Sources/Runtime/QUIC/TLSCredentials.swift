@@ -2,7 +2,7 @@ import CGnuTLS
 import Glibc
 import PatinaIO
 
-/// One GnuTLS credential: a certificate with its key, and the authorities that peers are held to.
+/// A GnuTLS credentials object: a certificate with its key, and the CAs that peers are verified against.
 final class TLSCredentials {
     let handle: gnutls_certificate_credentials_t
     private let files: TLSFiles
@@ -25,7 +25,7 @@ final class TLSCredentials {
             withUnsafePointer(to: datum) { gnutls_certificate_set_x509_trust_mem(handle, $0, certificateFormat(of: path)) }
         }
         guard count >= 0 else { throw .file(path: path, reason: "not a certificate authority: \(tlsError(count))") }
-        guard count > 0 else { throw .file(path: path, reason: "holds no certificate") }
+        guard count > 0 else { throw .file(path: path, reason: "contains no certificate") }
     }
 
     /// Presents a certificate, and the chain that follows it in its file.
@@ -45,12 +45,12 @@ final class TLSCredentials {
         switch result {
         case 0...: return
         case GNUTLS_E_CERTIFICATE_KEY_MISMATCH:
-            throw .file(path: pair.key, reason: "does not belong to the certificate in \(pair.certificate)")
+            throw .file(path: pair.key, reason: "does not match the certificate in \(pair.certificate)")
         default: throw .file(path: pair.certificate, reason: "cannot be used: \(tlsError(result))")
         }
     }
 
-    /// Presents a certificate that was made for this process.
+    /// Presents an ephemeral certificate.
     func present(_ certificate: EphemeralCertificate) throws(QUICError) {
         var list: [gnutls_x509_crt_t?] = [certificate.certificate]
         let result = gnutls_certificate_set_x509_key(handle, &list, 1, certificate.key)
@@ -58,7 +58,7 @@ final class TLSCredentials {
     }
 }
 
-/// The certificates of one file, the holder's first.
+/// The parsed certificates of one file, leaf first.
 final class TLSCertificateList {
     let pointer: UnsafeMutablePointer<gnutls_x509_crt_t?>
     let count: UInt32
@@ -108,7 +108,7 @@ private final class TLSPrivateKey {
     deinit { gnutls_x509_privkey_deinit(handle) }
 }
 
-/// Where certificates and keys are read from.
+/// Reads certificate and key files, optionally with substituted content, so that a change can be validated before it is written.
 struct TLSFiles {
     /// Content by path, used instead of what is on the disk.
     var replaced: [String: [UInt8]] = [:]
@@ -119,10 +119,10 @@ struct TLSFiles {
     }
 }
 
-/// The most that a certificate or key file may hold, in bytes.
+/// The maximum size of a certificate or key file, in bytes.
 private let largestFile = 16 * 1_024 * 1_024
 
-/// The content of a file, or an error that names it and says what the system said.
+/// Reads a file. The error has its path and the system's reason.
 private func readFile(_ path: String) throws(QUICError) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw .file(path: path, reason: SystemError("read").reason) }
@@ -153,7 +153,7 @@ private func withDatum<Result>(_ bytes: [UInt8], _ body: (gnutls_datum_t) -> Res
     return bytes.withUnsafeMutableBufferPointer { body(gnutls_datum_t(data: $0.baseAddress, size: count)) }
 }
 
-/// GnuTLS's words for what it found when it verified a certificate.
+/// The description of a certificate verification status.
 func tlsVerdict(_ status: UInt32) -> String {
     var text = gnutls_datum_t()
     guard gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0) == 0, let data = text.data else {
@@ -164,5 +164,5 @@ func tlsVerdict(_ status: UInt32) -> String {
     return String(words.reversed().drop { $0 == " " || $0 == "\0" }.reversed())
 }
 
-/// GnuTLS's words for one of its error codes.
+/// The description of a GnuTLS error code.
 func tlsError(_ code: CInt) -> String { gnutls_strerror(code).map { String(cString: $0) } ?? "error \(code)" }

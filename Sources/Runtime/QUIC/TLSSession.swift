@@ -2,7 +2,7 @@ import CGnuTLS
 import CNgtcp2
 import Glibc
 
-/// The TLS half of one connection. Must outlive the `ngtcp2_conn` that it is attached to.
+/// The GnuTLS session of one connection, including the verification of the peer. It must outlive its `ngtcp2_conn`.
 final class TLSSession {
     let handle: gnutls_session_t
     /// GnuTLS keeps pointers to the credentials in it.
@@ -10,14 +10,14 @@ final class TLSSession {
     private let reference: UnsafeMutablePointer<ngtcp2_crypto_conn_ref>
     /// The IP address that was dialled; nil in the server's role.
     private let host: String?
-    /// Why the peer's certificate was refused, in words; nil when it was not.
+    /// Why the peer's certificate was rejected; nil if it was not.
     private(set) var verdict: String?
-    /// The authority has signed the caller's certificate, and nothing shows that it is a member's.
+    /// The client's certificate is signed by the CA, but is not a member certificate.
     private(set) var isUnproven = false
 
     /// - Parameters:
     ///   - server: the IP address that the server's certificate must name; nil in the server's role.
-    ///   - target: what the library finds the connection by; must outlive this session.
+    ///   - target: the user data of ngtcp2's callbacks. It must outlive this session.
     init(_ context: TLSContext, dialling server: String?, target: CallbackTarget) throws(QUICError) {
         let role = server == nil ? UInt32(GNUTLS_SERVER as Int32) : UInt32(GNUTLS_CLIENT as Int32)
         var made: gnutls_session_t?
@@ -62,7 +62,7 @@ final class TLSSession {
         try check("gnutls_alpn_set_protocols", result)
         if isServer, identity.verifiesClients {
             gnutls_certificate_server_set_request(handle, GNUTLS_CERT_REQUIRE)
-            // Without the list of authorities a client presents what it has, and the log can say what was wrong with it.
+            // Without the list of CAs, a client presents whatever it has, and the log can say what is wrong with that.
             gnutls_certificate_send_x509_rdn_sequence(handle, 1)
         }
         if isServer ? identity.verifiesClients : identity.verifiesServers {
@@ -80,35 +80,35 @@ final class TLSSession {
 
     // MARK: Who the peer is
 
-    /// Whether the peer's certificate is signed by the authority, valid, good for its role, and a member's.
+    /// Whether the peer's certificate is signed by the CA, currently valid, allowed for its role, and a member certificate.
     private func trustsPeer(of connection: QUICConnection) -> Bool {
         var count: UInt32 = 0
         guard let shown = gnutls_certificate_get_peers(handle, &count)?.pointee, count > 0, let certificate = MemberCertificate(der: shown)
         else {
-            verdict = "there is no certificate that can be read"
+            verdict = "the peer presented no readable certificate"
             return false
         }
         verdict = if let host { judgeServer(at: host, certificate, of: connection) } else { judgeCaller(certificate) }
         return verdict == nil
     }
 
-    /// What speaks against a server that was dialled; nil: nothing.
+    /// Why a server's certificate is rejected; nil if it is accepted.
     private func judgeServer(at host: String, _ certificate: MemberCertificate, of connection: QUICConnection) -> String? {
         guard connection.peer?.callBack != nil else { return objection(to: GNUTLS_KP_TLS_WWW_SERVER, host: host) }
-        // It may have called from another of its addresses than its certificate names.
+        // A peer that is called back may have connected from an address that its certificate does not name.
         return objection(to: GNUTLS_KP_TLS_WWW_SERVER) ?? (certificate.isNodes ? nil : Self.foreign)
     }
 
-    /// What speaks against a caller; nil: nothing.
+    /// Why a client's certificate is rejected; nil if it is accepted.
     private func judgeCaller(_ certificate: MemberCertificate) -> String? {
         if let objection = objection(to: GNUTLS_KP_TLS_WWW_CLIENT) { return objection }
         isUnproven = !certificate.isNodes
         return isUnproven ? Self.foreign : nil
     }
 
-    private static let foreign = "the certificate does not show that it is a member's"
+    private static let foreign = "the certificate is not a member certificate"
 
-    /// What the library has against the peer's certificate for a purpose; nil: nothing.
+    /// Why GnuTLS rejects the peer's certificate for a purpose; nil if it is valid.
     private func objection(to purpose: String, host: String? = nil) -> String? {
         var status: UInt32 = 0
         let result = withBytes(of: purpose) { purpose in
@@ -128,7 +128,7 @@ final class TLSSession {
     }
 }
 
-/// The text as the library takes it, with a zero at its end.
+/// Calls `body` with the text as a mutable, NUL-terminated C string.
 func withBytes(of text: String, _ body: (UnsafeMutablePointer<UInt8>?) -> CInt) -> CInt {
     var bytes = Array(text.utf8) + [0]
     return bytes.withUnsafeMutableBufferPointer { body($0.baseAddress) }

@@ -8,16 +8,16 @@ import PatinaProtocol
     import Darwin
 #endif
 
-/// A new file in a directory of recordings, for one start of a node.
+/// The event log file of one run of a node, in the recording directory.
 ///
-/// Unchecked: a file belongs to whoever makes it, then to the thread that writes it, and to nobody else.
+/// `Sendable` is unchecked: the file is used by its creator, and then only by the thread that writes it.
 final class EventLogFile: @unchecked Sendable {
     let path: String
     private var descriptor: Int32
 
-    /// Makes the directory when it is missing, and in it the file with the number behind the highest.
+    /// Creates the directory if it is missing, and in it a file with the next free number.
     ///
-    /// - Throws: `RuntimeError.recording` when the directory cannot be made or written.
+    /// - Throws: `RuntimeError.recording` if the directory cannot be created or written.
     init(in directory: String) throws(RuntimeError) {
         func failure() -> RuntimeError { .recording(directory: directory, reason: String(cString: strerror(errno))) }
         var prefix = directory.hasPrefix("/") ? "/" : ""
@@ -29,7 +29,7 @@ final class EventLogFile: @unchecked Sendable {
         while true {
             number += 1
             let path = "\(directory)/\(EventLog.fileName(number))"
-            // What a log holds is as secret as the database.
+            // An event log is as confidential as the database.
             let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
             if descriptor >= 0 {
                 self.path = path
@@ -41,7 +41,7 @@ final class EventLogFile: @unchecked Sendable {
         }
     }
 
-    /// A file that is there: for tests, of devices and pipes that behave like bad disks.
+    /// Opens an existing file. Tests use this with devices and pipes that behave like faulty disks.
     init(existing path: String) throws(RuntimeError) {
         self.path = path
         descriptor = open(path, O_WRONLY | O_CLOEXEC)
@@ -62,7 +62,7 @@ final class EventLogFile: @unchecked Sendable {
         return highest
     }
 
-    /// Writes all of it. Returns what went wrong.
+    /// Writes all bytes. Returns the reason if that fails.
     func write(_ bytes: [UInt8]) -> String? {
         var written = 0
         while written < bytes.count {

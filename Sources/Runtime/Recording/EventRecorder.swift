@@ -10,12 +10,12 @@ import PatinaProtocol
     import Darwin
 #endif
 
-/// Writes down what a node handles and wants, on a thread of its own.
+/// Records a node's events and effects to an event log, on a dedicated thread.
 ///
-/// The event loop encodes each event into memory, which takes a few microseconds, and never waits: when the disk is too far behind,
-/// or the log has reached its limit, the recording ends and says so, in the log file and in the agent's log, and the node goes on.
+/// The event loop encodes each event into memory, which takes a few microseconds, and never blocks. If the disk falls too far behind or the
+/// file reaches its size limit, the recording stops and the node continues. Both the event log and the agent's log record the reason.
 final class EventRecorder: Sendable {
-    /// The thread is woken for this much; less waits for the flush period.
+    /// The thread is woken when this many bytes are buffered. Less is written after the flush period.
     private static let pieceBytes = 256 * 1_024
 
     private struct State: Sendable {
@@ -28,20 +28,20 @@ final class EventRecorder: Sendable {
 
     private enum Work: Sendable {
         case write([UInt8])
-        /// The last bytes, and why there are no more.
+        /// The last bytes, and why the recording stopped.
         case end([UInt8], EventLogRecord.End?, events: UInt64, hasBegun: Bool)
     }
 
     private let configuration: RecordingConfiguration
     private let logger: Logger
-    /// Of the file.
+    /// The path of the event log.
     let path: String
     private let state = Monitor(State())
     private let stopped = OneShot<Void>()
 
-    /// Makes the file and starts the thread that writes it.
+    /// Creates the file and starts the thread that writes it.
     ///
-    /// - Throws: `RuntimeError.recording` when the directory cannot be written, or a bound makes no sense.
+    /// - Throws: `RuntimeError.recording` if the directory cannot be written.
     convenience init(_ configuration: RecordingConfiguration, logger: Logger) throws(RuntimeError) {
         self.init(configuration, file: try EventLogFile(in: configuration.directory), logger: logger)
     }
@@ -59,7 +59,7 @@ final class EventRecorder: Sendable {
 
     // MARK: On the event loop
 
-    /// The node begins its life.
+    /// Writes the header when the node starts.
     func begin(
         _ node: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord], absentVersions: [UInt8] = [], wall: Int64, now: Instant
     ) {
@@ -75,7 +75,7 @@ final class EventRecorder: Sendable {
         }
     }
 
-    /// The node has handled an event.
+    /// Records an event that the node has handled.
     func append(_ event: Event, now: Instant, effects: [Effect]) {
         let isUrgent = state.withLock { state in
             guard !state.isOver, state.writer != nil else { return false }
@@ -92,7 +92,7 @@ final class EventRecorder: Sendable {
         if isUrgent { state.withLockSignalling { _ in } }
     }
 
-    /// The node's life is over.
+    /// Ends the recording when the node stops.
     func end() {
         state.withLockSignalling { state in
             state.writer?.finish(.shutdown)
@@ -108,7 +108,7 @@ final class EventRecorder: Sendable {
         return await stopped.wait(atMost: duration) != nil
     }
 
-    /// Takes the file away again: the node did not start.
+    /// Deletes the file, because the node failed to start.
     func discard(atMost duration: Duration) async {
         _ = await close(atMost: duration)
         unlink(path)
@@ -124,7 +124,7 @@ final class EventRecorder: Sendable {
             }
             if let reason = file.write(piece) {
                 state.withLock { $0.isOver = true }
-                logger.error("the recording ends: it cannot be written", metadata: ["file": "\(file.path)", "reason": "\(reason)"])
+                logger.error("recording stopped: the event log cannot be written", metadata: ["file": "\(file.path)", "reason": "\(reason)"])
                 return
             }
             bytes += piece.count
@@ -134,14 +134,14 @@ final class EventRecorder: Sendable {
             switch end {
             case .shutdown: logger.info("the recording is complete", metadata: metadata)
             case .limitReached, .diskTooSlow, .recordTooLarge, nil:
-                let words = end?.words ?? "the beginning is larger than the limit"
-                logger.warning("the recording ends: \(words); the node goes on", metadata: metadata)
+                let words = end?.words ?? "the header exceeds the size limit"
+                logger.warning("recording stopped: \(words); the node continues", metadata: metadata)
             }
             return
         }
     }
 
-    /// Waits until there is enough to write, some has waited for long enough, or the recording is over.
+    /// Waits until enough is buffered, the flush period has passed, or the recording has ended.
     private func next() -> Work {
         while true {
             let deadline = Instant.now + configuration.flushPeriod

@@ -1,6 +1,6 @@
 import Glibc
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import Synchronization
 
 /// Writes log lines to a descriptor on a dedicated thread, so that a blocked output, such as the pipe to a hung journal, never blocks a

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaJSON
-import PatinaProtocol
 import PatinaWeb
 
 /// One attempt at one agent, and reads, which take as many as they need.

@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaWeb
 
 /// Reads a stream, and connects again when it breaks.

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 extension Instant {
     /// The monotonic system clock, used for event loop deadlines and timed waits.

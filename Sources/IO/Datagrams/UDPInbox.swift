@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// The receive buffer of a UDP socket, reused for every `recvmsg` call.
 public final class UDPInbox {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A non-blocking UDP socket with segmentation offload, used by one thread. A send or receive error affects only that packet and never
 /// closes the socket.

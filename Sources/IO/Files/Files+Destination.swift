@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Classifies the target of a path that is about to be written. Symbolic links are followed, even to a file that does not exist yet.
 public enum FileDestination: Hashable, Sendable {

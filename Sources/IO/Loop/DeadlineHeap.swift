@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// A priority queue of items by deadline: a binary heap that keeps insertion order among equal deadlines.
 public struct DeadlineHeap<Item> {

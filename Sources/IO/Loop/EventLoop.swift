@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// A single-threaded epoll event loop that runs descriptor handlers, timers and submitted closures one at a time.

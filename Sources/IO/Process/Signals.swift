@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// Delivers signals to a handler on an event loop, replacing their default action.

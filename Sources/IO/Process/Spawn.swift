@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Starts a program in its own process group, with no signal blocked or ignored. Ctrl-C then reaches only the parent, which stops its
 /// children in order. The child gets the open-file limit that this process started with (`OpenFiles`).

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Accepts connections from a listening socket on an event loop. It may be used only on the loop's thread.
 ///

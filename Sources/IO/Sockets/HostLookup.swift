@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Resolves host names with `getaddrinfo`.
 public enum HostLookup {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A `sockaddr` at a stable memory address, for system calls.
 public final class SocketAddress {

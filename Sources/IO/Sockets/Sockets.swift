@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Creates and configures TCP and Unix stream sockets. All are close-on-exec.
 public enum Sockets {

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A socket of an event loop that another thread may read temporarily. The owner may recall the loan at any time.
 package protocol Lendable: AnyObject, Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// A value guarded by a mutex, with one condition variable. The queues between threads are built on it.
 ///

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import PatinaProtocol
+import PatinaCore
 
 /// Starts a detached OS thread for blocking calls, which must not run on an event loop or Swift's cooperative pool.
 ///

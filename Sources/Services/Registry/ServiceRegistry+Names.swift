@@ -1,5 +1,5 @@
+import PatinaCore
 import PatinaIO
-import PatinaProtocol
 import PatinaStore
 
 /// The name of this host, under which its rows stand: it may be a new one, and others may have it too.
@@ -125,7 +125,7 @@ extension ServiceRegistry {
     }
 
     private func all(_ query: Statement) async throws(StoreError) -> [[Value]] {
-        let batches = try await backend.query(query, timeout: .seconds(30))
+        let batches = try await backend.sql(for: .anonymous).query(query, timeout: .seconds(30))
         var rows: [[Value]] = []
         while let batch = try await batches.next() { rows += batch }
         return rows

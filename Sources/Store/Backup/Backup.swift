@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// Backups of a database file, and databases from backups. `docs/guides/backup.md` says what is promised.
 public enum Backup {
@@ -219,5 +219,21 @@ public enum Backup {
 
     private static func inStore<Result>(_ body: () throws(StoreError) -> Result) throws(BackupError) -> Result {
         do { return try body() } catch { throw .store(error) }
+    }
+}
+
+extension Backup {
+    /// Gives a backup the table `__corro_state`. Who seeds a new cluster from a backup of Corrosion writes its `cluster_id` there, and a
+    /// node that is restored from this one follows that too.
+    package static func addCorrosionState(to backup: String) throws(BackupError) {
+        do throws(StoreError) {
+            let connection = try Connection(.file(backup), readOnly: false, userStatementLimit: 0)
+            defer { connection.close() }
+            try connection.execute("BEGIN IMMEDIATE")
+            try ClusterChoice.makeCorrosionTable(connection)
+            try connection.execute("COMMIT")
+        } catch {
+            throw .store(error)
+        }
     }
 }

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Synchronization
 
 /// What is known of versions and not in the database, for whoever reads beside the connection that writes.
@@ -42,18 +42,6 @@ final class LedgerNotes: Sendable {
         // As long as nobody has told otherwise, own numbers that we lack are numbers that we skipped.
         return absent?.missing(entry, of: actor) ?? (isOwn ? IntervalSet() : entry.gaps)
     }
-}
-
-extension Store {
-    /// Keeps what is known of numbers that were skipped, for the next start: a node that has just begun could not tell them from versions
-    /// that it lacks.
-    package func keep(_ versions: AbsentVersions) throws(StoreError) {
-        try checkUsable()
-        try write { () throws(StoreError) in try AbsentVersions.write(versions.bytes, connection) }
-    }
-
-    /// What was kept last; empty when nothing was.
-    package func absentVersions() throws(StoreError) -> [UInt8] { try AbsentVersions.read(connection) }
 }
 
 extension AbsentVersions {

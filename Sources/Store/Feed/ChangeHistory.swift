@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The changes of the last commits as they are kept in the database, written with the commits themselves: so that programs which follow all
 /// changes miss none, whatever stops them or the node.
@@ -99,18 +99,6 @@ extension Connection {
     /// The number before the first change of the history; nil when there is none.
     package func historyFloor() throws(StoreError) -> UInt64? {
         try Bookkeeping.readMeta(self, ChangeHistory.floorKey).map { UInt64(bitPattern: $0) }
-    }
-}
-
-extension Store {
-    /// Keeps all changes from now on, for programs that follow them (`Subscriptions.followChanges`), until nobody has asked for a week.
-    public func keepChangeHistory() throws(StoreError) {
-        try checkUsable()
-        guard context.recorder != nil else { return }
-        let now = options.wallClock() / 1_000_000_000
-        guard history.floor == nil || history.isAgeing(now) else { return }
-        try write { () throws(StoreError) in try history.keep(connection, generation: generation, now: now) }
-        context.recorder?.lookAgain()
     }
 }
 

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// What other nodes have dropped, and is wanted here. Whoever has kept it completes the versions that lack it. Where nobody has, because
 /// all have dropped it and made it anew, they would wait for ever: so after a while they are taken as they are.
@@ -67,17 +67,5 @@ struct LackedNames {
     mutating func takeResignation() -> Bool {
         defer { hasResigned = false }
         return hasResigned
-    }
-}
-
-extension Store {
-    /// The names of what a chunk may lack and what is waited for.
-    func wanted(_ changeset: Changeset, of id: ChunkID) -> [DroppedName] {
-        if changeset.omitted.isEmpty { return [] }
-        let now = options.wallClock()
-        let names = changeset.omittedNames.filter { catalog.has($0) && lacked.isWanted($0, for: id, now: now) }
-        // What is kept for want of these cells need not wait any longer.
-        if lacked.takeResignation() { upkeepState.retried = .start }
-        return names
     }
 }

@@ -1,5 +1,5 @@
 import CSQLite
-import PatinaProtocol
+import PatinaCore
 
 /// The file that holds the reservation, `PATH.reservation` beside the database.
 ///
@@ -213,5 +213,16 @@ final class ReservationFile {
         var hasher = Fingerprint.Hasher(seed: magic)
         for word in words { hasher.combine(word) }
         return hasher.finish()
+    }
+}
+
+extension ReservationFile {
+    /// Nil for a database that has no file of its own to write.
+    static func open(beside location: StoreLocation) throws(StoreError) -> ReservationFile? {
+        switch location {
+        case .file(let path): try ReservationFile(database: path, vfs: nil)
+        case .virtual(let vfs, let path): try ReservationFile(database: path, vfs: vfs)
+        case .memory, .immutable: nil
+        }
     }
 }

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 
 /// The numbers of our own versions, none of which is ever given out twice (`docs/internals/version-numbers.md`).
 ///
@@ -75,18 +75,5 @@ struct VersionNumbers {
     func release(heard: UInt64) {
         // Best effort: what stays reserved is a gap in the numbers, nothing else.
         try? reservation?.write(VersionReservation(actor: actor, generation: generation, versions: max(floor, heard)))
-    }
-}
-
-extension Store {
-    func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
-
-    /// Lets transactions ask which version they become.
-    func showNextVersion() {
-        connection.nextVersion = { [unowned self] () throws(StoreError) in
-            try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
-        }
-        // The schema may have asked for the others.
-        if connection.hasNewerFunctions { _ = QueryFunctions.installNextVersion(on: connection) }
     }
 }

@@ -6,7 +6,7 @@ extension Store {
     /// the chunks that depend on no other version are committed. The rest is neither stored nor named as refused.
     ///
     /// - Parameter excluded: chunks of the same group that the caller has refused already. They are not repeated in the result.
-    func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreResult {
+    func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], without excluded: [RefusedChunk] = []) throws(StoreError) -> StoreReply {
         let group = VersionGroup(chunks: chunks.filter { !ledger.contains($0.id) }, empties: unknown(among: empties))
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
@@ -24,7 +24,7 @@ extension Store {
         return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
     }
 
-    private func merge(_ group: VersionGroup, without others: [RefusedChunk], _ batch: inout ApplyBatch) throws(StoreError) -> StoreResult {
+    private func merge(_ group: VersionGroup, without others: [RefusedChunk], _ batch: inout ApplyBatch) throws(StoreError) -> StoreReply {
         do throws(StoreError) {
             return try commit(&batch, group, without: others)
         } catch {
@@ -39,7 +39,7 @@ extension Store {
     ///
     /// - Parameter excluded: chunks of the group that were refused before it got here.
     private func commit(_ batch: inout ApplyBatch, _ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError)
-        -> StoreResult
+        -> StoreReply
     {
         let (chunks, empties) = (group.chunks, group.empties)
         var (isPostponed, isFoundByRows) = (false, false)
@@ -70,7 +70,7 @@ extension Store {
                 }
             }
             context.setCapturing(true)
-            return StoreResult.applied(changes: batch.changes, refused: batch.refused)
+            return StoreReply.applied(changes: batch.changes, refused: batch.refused)
         }
         if options.forgetsDeletions { catchUp.noteLateVersions(among: chunks, replica) }
         if isFoundByRows { replica.unwritten.leaveToRows(batch.completed) }

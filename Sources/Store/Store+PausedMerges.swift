@@ -9,7 +9,7 @@ extension Store {
     }
 
     /// As `apply`. Pauses among the chunks come first, in a transaction of their own, so that they hold for the others.
-    func applyBesidePauses(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreResult {
+    func applyBesidePauses(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) -> StoreReply {
         var refusals: [RefusedChunk] = []
         func merge(_ chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
             guard case .applied(let changes, let refused) = try apply(chunks, empties, without: refusals) else { return }

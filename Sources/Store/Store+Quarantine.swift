@@ -19,9 +19,9 @@ extension Store {
         return hasReleased
     }
 
-    /// Performs `StoreOperation.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
+    /// Performs `StoreTask.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
     /// versions that overwrote them, so they come last.
-    func applyIsolated(_ chunks: [Chunk], _ empties: [EmptyVersions]) -> StoreResult {
+    func applyIsolated(_ chunks: [Chunk], _ empties: [EmptyVersions]) -> StoreReply {
         replica.crashGuard.isSplitting = true
         defer { replica.crashGuard.isSplitting = false }
         var (pauses, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
@@ -39,13 +39,13 @@ extension Store {
         var hasRefused = false
         for (place, pieces) in (first + reduced).enumerated() {
             if place >= first.count, hasRefused || !replica.crashGuard.policy.splitsGroups { break }
-            let result = perform(.apply(chunks: pieces, empties: []))
+            let result = execute(.apply(chunks: pieces, empties: []))
             guard case .applied(let changes, let refused) = result else { return result }
             replica.crashGuard.unreported += changes
             hasRefused = hasRefused || !refused.isEmpty
         }
         // This skips what is merged by now, and refuses again what was refused.
-        let result = perform(.apply(chunks: chunks, empties: empties))
+        let result = execute(.apply(chunks: chunks, empties: empties))
         guard case .applied(let changes, let refused) = result else { return result }
         defer { replica.crashGuard.unreported = [] }
         return .applied(changes: replica.crashGuard.unreported + changes, refused: refused)

@@ -3,7 +3,12 @@ import PatinaCore
 /// What one step of `Store.upkeep` did.
 public struct StoreUpkeep: Hashable, Sendable {
     /// For the node's copy of the ledger.
-    public var changes: [LedgerChange] = []
+    public var changes: [LedgerChange] {
+        get { update.encoded }
+        set { update = StoreUpdate(encoded: newValue) }
+    }
+    /// The form of `changes` that the simulator and the runtime use.
+    package var update = StoreUpdate()
     /// Another step has something to do.
     public var hasMore = false
 
@@ -26,7 +31,7 @@ extension Store {
         for (place, work) in turns.enumerated() {
             do throws(StoreError) {
                 guard let changes = try takeStep(of: work) else { continue }
-                done.changes = changes
+                done.update.changes = changes
             } catch {
                 replica.upkeepState.turn = turns[(place + 1) % turns.count]
                 throw error
@@ -34,7 +39,7 @@ extension Store {
             break
         }
         if replica.upkeepState.mayTakeRefused {
-            done.changes.append(.schemaChanged)
+            done.update.mayAcceptRefused = true
             (replica.upkeepState.hasRefused, replica.upkeepState.mayTakeRefused) = (false, false)
         }
         if heldValues == 0, replica.upkeepState.held?.isThorough == false { replica.upkeepState.held = nil }

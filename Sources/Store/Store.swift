@@ -240,24 +240,28 @@ public final class Store: TransactionOwner {
     }
 
     /// Does what a node asks for. Never throws: what fails is in the result, and in `failure` when it is for good.
-    public func perform(_ operation: StoreOperation) -> StoreResult {
+    public func perform(_ operation: StoreOperation) -> StoreResult { StoreResult(execute(StoreTask(operation))) }
+
+    /// The form of `perform` that the simulator and the runtime use.
+    package func execute(_ task: StoreTask) -> StoreReply {
         if !replica.crashGuard.isSplitting { courtesy.begin() }
-        if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = operation { return applyIsolated(chunks, empties) }
+        if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = task { return applyIsolated(chunks, empties) }
         do throws(StoreError) {
             try checkUsable()
-            switch operation {
+            switch task {
             case .apply(let chunks, let empties):
                 return try retryingAfterIndexRepair { () throws(StoreError) in
                     try concernsPauses(chunks) ? applyBesidePauses(chunks, empties) : apply(chunks, empties)
                 }
             case .read(let request):
-                if let task = request.copy { return .copied(try carryOut(task)) }
-                if case .repair(let table, let present, let row)? = request.audit {
-                    return .audited(try RowRepairer(replica: replica).repair(table, present: present, row, self))
-                }
                 // What is served is what the database knows.
                 try writePostponedRanges()
                 return try VersionReader(clocks: clocks, limits: options.limits).read(request)
+            case .audit(.repair(let table, let present, let row)): return .audit(try repair(table, present: present, row))
+            case .audit(let step):
+                try writePostponedRanges()
+                return .audit(try VersionReader(clocks: clocks, limits: options.limits).audit(step))
+            case .snapshot(let step): return .snapshot(try carryOut(step))
             case .saveMembers(let members):
                 try save(members)
                 return .savedMembers

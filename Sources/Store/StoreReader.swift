@@ -147,15 +147,22 @@ public final class StoreReader {
     }
 
     /// Serves versions to a peer, as `Store.perform(.read)` does.
-    public func read(_ request: ReadRequest) -> StoreResult {
+    public func read(_ request: ReadRequest) -> StoreResult { StoreResult(execute(StoreTask(StoreOperation.read(request)))) }
+
+    /// Runs a read or an audit step. Every other kind of task is `unsupported`.
+    package func execute(_ task: StoreTask) -> StoreReply {
         do throws(StoreError) {
             guard !isClosed else { throw .closed }
             connection.boundValues(false)
             defer { connection.boundValues(true) }
             let current = try clocks.current()
-            if request.audit != nil { options.giveRetentions(to: current.catalog) }
-            return try VersionReader(clocks: current, limits: options.limits, refreshesClocks: true, postponed: notes.postponed).read(
-                request)
+            if task.kind == .audit { options.giveRetentions(to: current.catalog) }
+            let reader = VersionReader(clocks: current, limits: options.limits, refreshesClocks: true, postponed: notes.postponed)
+            switch task {
+            case .read(let request): return try reader.read(request)
+            case .audit(let step): return .audit(try reader.audit(step))
+            case .apply, .saveMembers, .snapshot: return .unsupported
+            }
         } catch {
             return .failed(reason: error.description)
         }

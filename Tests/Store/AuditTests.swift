@@ -15,8 +15,8 @@ import Testing
     ]
 
     private func audit(_ store: Store, _ task: AuditTask) throws -> AuditResult {
-        let result = store.perform(.read(ReadRequest(audit: task)))
-        return try #require(result.audit, "\(result)")
+        let result = store.execute(.audit(task))
+        return try #require(result.auditResult, "\(result)")
     }
 
     private func survey(_ store: Store) throws -> AuditSurvey {

@@ -113,7 +113,7 @@ import Testing
         question.keys = [AuditQuestion.Key(key: key, needs: row.marks)]
         let reader = try story.store.makeReader()
         defer { reader.close() }
-        guard case .answer(let answer)? = reader.read(ReadRequest(audit: .examine(question))).audit else { throw StoreError.closed }
+        guard case .answer(let answer)? = reader.execute(.audit(.examine(question))).auditResult else { throw StoreError.closed }
         #expect(answer.doubts.map(\.reason) == (age > 50 ? [.forgotten] : []))
         let absent = AuditedRow(key: key, causalLength: 0, cells: [], sentinel: nil)
         #expect(

@@ -171,7 +171,7 @@ struct PauseTests {
         #expect(refusals(reader, mend.chunks).map(\.cause) == [.noRoomToWait])
         #expect(try spread(reader).isOverflown && settle(reader, harness) == [])
         reader.take(try #require(try origin.resume("t")).chunks)
-        #expect(try settle(reader, harness) == [.schemaChanged])
+        #expect(try settle(reader, harness) == StoreUpdate(mayAcceptRefused: true).encoded)
         #expect(try reader.text("SELECT v FROM t") == [])
         if isBrought { reader.take(try origin.serve([.versions(origin.actor, 3...3)]).chunks) }
         if !isBrought { harness.clock.nanoseconds += PauseState.patience }
@@ -291,7 +291,7 @@ struct PauseTests {
     @Test("pause: audits neither compare the table nor repair it")
     func audits() throws {
         let (origin, reader, _) = try stores(StoreHarness("pause-audits"))
-        func ask(_ store: Store, _ task: AuditTask) -> AuditResult? { store.perform(.read(ReadRequest(audit: task))).audit }
+        func ask(_ store: Store, _ task: AuditTask) -> AuditResult? { store.execute(.audit(task)).auditResult }
         try origin.run("INSERT INTO t VALUES (1, 'poison')")
         let (key, table) = (PackedKey.encode([.integer(1)]), AuditedTable(try #require(origin.catalog.table(named: "t"))))
         let row = try #require(try RowAuditor(clocks: origin.clocks).row(key, of: table, withOrigins: true))

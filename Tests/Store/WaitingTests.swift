@@ -161,8 +161,8 @@ struct WaitingTests {
         #expect(refused.map(\.cause) == [.noRoomToWait, .noRoomToWait, .noRoomToWait])
         #expect(reader.waitingReason == "unknown table u")
         try apply(reader, Self.new)
-        #expect(try reader.upkeep().changes.contains(.schemaChanged))
-        #expect(try !reader.finishUpkeep().contains(.schemaChanged), "once")
+        #expect(try reader.upkeep().update.mayAcceptRefused)
+        #expect(try !StoreUpdate(encoded: reader.finishUpkeep()).mayAcceptRefused, "once")
         reader.take(chunks)
         #expect(try reader.contentFingerprint() == writer.contentFingerprint())
     }

@@ -12,7 +12,7 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     package static let sketches = MemberFeatures(rawValue: 1 << 2)
     /// Reads what is compressed.
     package static let compression = MemberFeatures(rawValue: 1 << 3)
-    /// Tells how it is, and knows it of the others. For an engine that sends `Errand.report`.
+    /// Tells how it is, and knows it of the others. For an engine that sends `NodeCommand.report`.
     package static let conditions = MemberFeatures(rawValue: 1 << 6)
 
     /// What the machines of this build can do, whichever engine runs them.

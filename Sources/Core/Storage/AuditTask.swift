@@ -135,19 +135,6 @@ package enum AuditResult: Hashable, Sendable {
     case unproven(AuditDoubt)
 }
 
-extension ReadRequest {
-    /// An audit asks its own store, or a peer's.
-    package init(audit: AuditTask, byteLimit: Int = AuditTask.answerBytes) {
-        self.init(wants: [], byteLimit: byteLimit)
-        self.audit = audit
-    }
-
-    /// The one task of an audit that writes, and those of taking a copy.
-    package var needsWriter: Bool {
-        if case .repair? = audit { true } else { copy?.isOfTaker ?? false }
-    }
-}
-
 extension AuditTask {
     /// Bytes of rows in one answer, about.
     package static let answerBytes = 256 * 1_024

@@ -28,9 +28,15 @@ extension ByteWriter {
             write(OperationTag.read.rawValue)
             writeWants(request.wants)
             writeInteger(request.byteLimit)
-            write(UInt8(request.audit != nil ? 1 : request.copy != nil ? 2 : 0))
-            if let audit = request.audit { write(audit) }
-            if let copy = request.copy { write(copyTask: copy) }
+            switch StoreTask(operation) {
+            case .audit(let task):
+                write(UInt8(1))
+                write(task)
+            case .snapshot(let task):
+                write(UInt8(2))
+                write(copyTask: task)
+            case .apply, .read, .saveMembers: write(UInt8(0))
+            }
         case .saveMembers(let members):
             write(OperationTag.saveMembers.rawValue)
             writeList(members) { $0.write($1) }
@@ -83,13 +89,12 @@ extension ByteReader {
         switch tag {
         case .apply: return .apply(chunks: try readChunks(), empties: try readEmpties())
         case .read:
-            var request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
+            let request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
             switch try readByte() {
-            case 0: break
-            case 2: request = ReadRequest(copy: try readCopyTask())
-            default: request.audit = try readAuditTask()
+            case 0: return .read(request)
+            case 2: return StoreOperation(.snapshot(try readCopyTask()))
+            default: return StoreOperation(.audit(try readAuditTask()))
             }
-            return .read(request)
         case .saveMembers: return .saveMembers(try readMembers())
         }
     }

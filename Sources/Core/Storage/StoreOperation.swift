@@ -20,25 +20,8 @@ public struct ReadRequest: Hashable, Sendable {
     public var wants: [Want]
     /// Stop before the chunk that would exceed this many body bytes, but send at least one.
     public var byteLimit: Int
-    /// In place of versions: the rows that an audit asks for, of its own store or of a peer's.
-    package var audit: AuditTask? {
-        get { if case .task(let task)? = apart { task } else { nil } }
-        set { apart = newValue.map { .task($0) } }
-    }
-    /// In place of versions: a step of giving or taking a copy of the database.
-    package var copy: CopyTask? { if case .copy(let task)? = apart { task } else { nil } }
-    /// In memory of its own: every effect, and all that waits for its time in a simulation, has room for the largest operation.
-    private var apart: Apart?
-
-    private indirect enum Apart: Hashable, Sendable {
-        case task(AuditTask)
-        case copy(CopyTask)
-    }
-
-    package init(copy: CopyTask) {
-        self.init(wants: [], byteLimit: 0)
-        apart = .copy(copy)
-    }
+    /// Set only in the public form of a task that `StoreOperation` has no case for.
+    var enclosed: EnclosedTask?
 
     public init(wants: [Want], byteLimit: Int) {
         self.wants = wants
@@ -77,7 +60,7 @@ public struct RefusedChunk: Hashable, Sendable {
         case incomplete = 2
         /// The chunk changes a row whose deletion may have been forgotten. It is requested again after growing pauses.
         case forgottenDeletion = 3
-        /// Merging the version crashed the process. It is requested again after `LedgerChange.schemaChanged`.
+        /// Merging the version crashed the process. It is requested again after `StoreUpdate.mayAcceptRefused`.
         case quarantined = 4
     }
 

@@ -39,7 +39,7 @@ extension Sync {
 
     private func ask(_ question: AuditQuestion, _ id: SessionID, into outputs: inout [Output]) {
         var writer = ByteWriter()
-        SyncFrame.request(ReadRequest(audit: .examine(question))).write(to: &writer)
+        SyncFrame.examine(question).write(to: &writer)
         write(writer, to: id, into: &outputs)
     }
 
@@ -49,9 +49,9 @@ extension Sync {
     }
 
     /// Our own store has answered.
-    mutating func audited(_ result: StoreResult, serial: UInt64, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+    mutating func audited(_ result: AuditResult?, serial: UInt64, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         if let decision = audit.decisions.removeValue(forKey: serial) {
-            audit.settled(decision, result.audit)
+            audit.settled(decision, result)
             guard audit.isWaiting, audit.decisions.isEmpty, let id = audit.session, let index = own.firstIndex(where: { $0.id == id })
             else { return }
             own[index].heardAt = now
@@ -60,7 +60,7 @@ extension Sync {
         // What was asked for a session that is gone.
         guard serial == auditSerial, let id = audit.session, let index = own.firstIndex(where: { $0.id == id }) else { return }
         own[index].heardAt = now
-        switch (audit.step, result.audit) {
+        switch (audit.step, result) {
         case (.surveying, .survey(let survey?)):
             var question = AuditQuestion(table: survey.table, shape: survey.shape)
             question.ranges = survey.ranges

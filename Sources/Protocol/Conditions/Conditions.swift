@@ -216,7 +216,7 @@ struct Conditions: Sendable {
         }
         guard !news.isEmpty, !isNewsScheduled else { return }
         isNewsScheduled = true
-        effects.append(.schedule(.conditionsDue, at: nextNews))
+        effects.append(.schedule(.healthGossipDue, at: nextNews))
     }
 
     private mutating func takeNews(now: Instant) -> [(item: ConditionItem, informant: ActorID)] {

@@ -22,31 +22,33 @@ public enum Effect: Hashable, Sendable {
 /// A buffer for effects that is reused from event to event, so that the hot path does not allocate.
 public struct Effects: Sendable {
     public private(set) var items: [Effect] = []
-    /// To be dealt with behind the effects.
-    package private(set) var news: [News] = []
+    /// The engine handles these after the effects.
+    package private(set) var notifications: [NodeNotification] = []
 
     public init() {}
 
     public var isEmpty: Bool { items.isEmpty }
     public mutating func append(_ effect: Effect) { items.append(effect) }
 
-    mutating func append(news item: News) { news.append(item) }
+    mutating func append(notification: NodeNotification) { notifications.append(notification) }
+
+    mutating func append(task: StoreTask, _ token: StoreToken) { items.append(.store(StoreOperation(task), token)) }
 
     /// Hands the effects over in order and empties the buffer, keeping its memory.
     public mutating func drain(_ body: (Effect) throws -> Void) rethrows {
         defer {
             if !items.isEmpty { items.removeAll(keepingCapacity: true) }
-            if !news.isEmpty { news.removeAll(keepingCapacity: true) }
+            if !notifications.isEmpty { notifications.removeAll(keepingCapacity: true) }
         }
         try items.drain(body)
     }
 
-    /// As above, and then the news.
-    package mutating func drain(_ body: (Effect) -> Void, thenNews hear: (News) -> Void) {
+    /// As above, and then the notifications.
+    package mutating func drain(_ body: (Effect) -> Void, thenNotifications handle: (NodeNotification) -> Void) {
         items.drain(body)
-        guard !news.isEmpty else { return }
-        for item in news { hear(item) }
-        news.removeAll(keepingCapacity: true)
+        guard !notifications.isEmpty else { return }
+        for item in notifications { handle(item) }
+        notifications.removeAll(keepingCapacity: true)
     }
 }
 

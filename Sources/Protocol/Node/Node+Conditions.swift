@@ -8,7 +8,7 @@ package struct KnownCondition: Hashable, Sendable {
     package var said: Instant
     /// Down or left, and since when; nil for one that takes part. The node knows this also of members that died before it came.
     package var departure: Departure?
-    /// What it has answered to `Errand.askForLags` within the last two minutes.
+    /// What it has answered to `NodeCommand.requestLags` within the last two minutes.
     package var lags: [ArrivalLag]
 
     package struct Departure: Hashable, Sendable {
@@ -17,13 +17,13 @@ package struct KnownCondition: Hashable, Sendable {
     }
 }
 
-extension Errand {
+extension NodeCommand {
     /// Says how this node is. To be sent every few seconds: whether others hear of it is for the node to decide.
-    package static func report(_ condition: MemberCondition, lags: [ArrivalLag] = []) -> Errand {
+    package static func report(_ condition: MemberCondition, lags: [ArrivalLag] = []) -> NodeCommand {
         var writer = ByteWriter()
         condition.write(to: &writer)
         writer.write(lags: lags)
-        return .condition(writer.bytes)
+        return .reportHealth(writer.bytes)
     }
 }
 

@@ -13,8 +13,9 @@ extension Node {
         }
     }
 
-    mutating func stored(_ token: StoreToken, _ result: StoreResult, now: Instant, into effects: inout Effects) {
-        switch (operations.take(token), result) {
+    mutating func storeReplied(_ token: StoreToken, _ reply: StoreReply, now: Instant, into effects: inout Effects) {
+        if case .failed(let reason) = reply { effects.append(.notify(.storeFailed(reason: reason))) }
+        switch (operations.take(token), reply) {
         case (.apply, .applied(let changes, let refused)):
             let batch = answered(token)
             sync.absent.storeSucceeded()
@@ -30,35 +31,23 @@ extension Node {
             let hasOnePeer = self.hasOnePeer
             sync.refusals.hasOnePeer = hasOnePeer
             for chunk in refused { effects.append(.notify(.chunkRefused(chunk.id, reason: chunk.reason))) }
-        case (.apply, .failed(let reason)):
+        case (.apply, .failed):
             sync.absent.storeFailed(answered(token).chunks)
-            effects.append(.notify(.storeFailed(reason: reason)))
             toSync(.storeFailed, now)
-        case (.read(let session), .read):
-            toSync(.read(result, for: session), now)
-        case (.read(let session), .failed(let reason)):
-            effects.append(.notify(.storeFailed(reason: reason)))
-            toSync(.read(result, for: session), now)
-        case (.audit(let serial), .read):
-            toSync(.audited(result, serial: serial), now)
-        case (.audit(let serial), .failed(let reason)):
-            effects.append(.notify(.storeFailed(reason: reason)))
-            toSync(.audited(result, serial: serial), now)
-        case (.copy(let purpose), .read):
-            let answer = result.copy ?? .refused("the store knows nothing of copies")
+        case (.read(let session), .read), (.read(let session), .failed): toSync(.read(reply, for: session), now)
+        case (.audit(let serial), .audit), (.audit(let serial), .unsupported), (.audit(let serial), .failed):
+            toSync(.audited(reply.auditResult, serial: serial), now)
+        case (.examine(let session), .audit), (.examine(let session), .unsupported), (.examine(let session), .failed):
+            toSync(.examined(reply.auditResult, for: session), now)
+        case (.copy(let purpose), .snapshot(let result)):
             // No `versionApplied`: there may be millions, and none was merged.
-            if case .installed(let changes) = answer { note(changes, now: now) }
-            toSync(.copyAnswered(answer, purpose), now)
-        case (.copy(let purpose), .failed(let reason)):
-            effects.append(.notify(.storeFailed(reason: reason)))
-            toSync(.copyAnswered(.refused(reason), purpose), now)
-        case (.saveMembers(let members), .savedMembers):
-            memberList.saved(members)
-        case (.saveMembers, .failed(let reason)):
-            memberList.failed()
-            effects.append(.notify(.storeFailed(reason: reason)))
-        case (.apply, .read), (.apply, .savedMembers), (.read, .applied), (.read, .savedMembers), (.saveMembers, .applied),
-            (.saveMembers, .read), (.audit, .applied), (.audit, .savedMembers), (.copy, .applied), (.copy, .savedMembers):
+            if case .installed(let changes) = result { note(changes, now: now) }
+            toSync(.copyAnswered(result, purpose), now)
+        case (.copy(let purpose), .unsupported): toSync(.copyAnswered(.refused("the store knows nothing of copies"), purpose), now)
+        case (.copy(let purpose), .failed(let reason)): toSync(.copyAnswered(.refused(reason), purpose), now)
+        case (.saveMembers(let members), .savedMembers): memberList.saved(members)
+        case (.saveMembers, .failed): memberList.failed()
+        case (.apply, _), (.read, _), (.audit, _), (.examine, _), (.copy, _), (.saveMembers, _):
             preconditionFailure("the store answered token \(token.number) with the result of another kind of operation")
         }
     }
@@ -69,9 +58,9 @@ extension Node {
     }
 
     /// The store went on by itself: versions that waited for a schema are merged.
-    mutating func storeChanged(_ changes: [LedgerChange], now: Instant, into effects: inout Effects) {
-        if changes.contains(.schemaChanged) { toSync(.schemaChanged, now) }
-        let changes = changes.filter { $0 != .schemaChanged }
+    mutating func storeUpdated(_ update: StoreUpdate, now: Instant, into effects: inout Effects) {
+        if update.mayAcceptRefused { toSync(.schemaChanged, now) }
+        let changes = update.changes
         var applied: [(actor: ActorID, version: UInt64)] = []
         for case .completed(let actor, let versions) in changes {
             for range in ledger[actor]?.incomplete(in: versions).ranges ?? [versions] {

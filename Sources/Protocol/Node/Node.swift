@@ -9,7 +9,7 @@
 /// 5. Sync may ask on, now that the queue has been told of everything. Its outputs again.
 /// 6. The store is given the next batch, if its hands are free.
 /// 7. Peers that asked for versions hear of those that have come; queries are shown what has become of members.
-/// 8. The engine is told what else is new (`News`), so that it need not look.
+/// 8. The engine is told what else is new (`NodeNotification`), so that it need not look.
 ///
 /// No machine calls another; what one wants of another passes through here, as a value.
 public struct Node {
@@ -36,7 +36,7 @@ public struct Node {
     var confirmations: Confirmations
     /// Nil without `MemberFeatures.conditions`.
     var conditions: Conditions?
-    var desk = Newsdesk()
+    var notified = NotificationState()
     /// Who answers at the address that this node tells others, as a peer says. Of interest while nobody is heard.
     public internal(set) var addressHolder: ActorID?
     /// Who sent something of another cluster last.
@@ -90,7 +90,7 @@ public struct Node {
     /// because of a peer's input. Traps when the engine breaks its side of the contract: an answer of the store to a question
     /// that was not asked, or a local transaction of another actor.
     public mutating func handle(_ event: Event, now: Instant, into effects: inout Effects) {
-        if let errand = event.errand { return handle(errand, now: now, into: &effects) }
+        if let command = event.encodedCommand { return handle(input: .command(command), now: now, into: &effects) }
         if configuration.chaos.isOn { tellDigest(now: now) }
         switch event {
         case .started:
@@ -114,8 +114,9 @@ public struct Node {
         case .deadlinePassed(.node(.confirmation)): confirmations.timePassed(now: now, into: &effects)
         case .deadlinePassed(.node(let timer)): passed(timer, now: now, into: &effects)
         case .transactionCommitted(let chunks): committed(chunks, now: now)
-        case .stored(let token, let result): stored(token, result, now: now, into: &effects)
-        case .storeChanged(let changes): storeChanged(changes, now: now, into: &effects)
+        case .stored(let token, let result): 
+            storeReplied(token, StoreReply(result, answering: operations.kind(of: token)), now: now, into: &effects)
+        case .storeChanged(let changes): storeUpdated(StoreUpdate(encoded: changes), now: now, into: &effects)
         case .commanded(.leave):
             // What waits for a batch goes before the farewell, after which the engine may close.
             toBroadcast(.leaving, now)
@@ -128,15 +129,19 @@ public struct Node {
         route(now: now, into: &effects)
     }
 
-    /// As above, for an errand.
-    package mutating func handle(_ errand: Errand, now: Instant, into effects: inout Effects) {
+    /// The form of `handle(_:now:into:)` that the simulator and the runtime use.
+    package mutating func handle(input: NodeInput, now: Instant, into effects: inout Effects) {
+        if case .event(let event) = input { return handle(event, now: now, into: &effects) }
         if configuration.chaos.isOn { tellDigest(now: now) }
-        switch errand {
-        case .audit: toSync(.auditWanted, now)
-        case .move(let address): move(to: address, now: now)
-        case .condition(let bytes): report(bytes, now: now, into: &effects)
-        case .askForLags: askForLags(now: now, into: &effects)
-        case .passOnConditions: passOnConditions(now: now, into: &effects)
+        switch input {
+        case .event: preconditionFailure("events are handled above")
+        case .command(.audit): toSync(.auditWanted, now)
+        case .command(.move(let address)): move(to: address, now: now)
+        case .command(.reportHealth(let bytes)): report(bytes, now: now, into: &effects)
+        case .command(.requestLags): askForLags(now: now, into: &effects)
+        case .command(.gossipHealth): passOnConditions(now: now, into: &effects)
+        case .storeReplied(let token, let reply): storeReplied(token, reply, now: now, into: &effects)
+        case .storeUpdated(let update): storeUpdated(update, now: now, into: &effects)
         }
         route(now: now, into: &effects)
     }
@@ -159,7 +164,7 @@ public struct Node {
         confirmations.answer(from: ledger, into: &effects)
         if let changes = membership.takeChanges(now: now) { effects.append(.showMembers(changes)) }
         if configuration.chaos.isOn { reportChaos(into: &effects) }
-        tellNews(into: &effects)
+        appendNotifications(into: &effects)
     }
 
     private mutating func move(to address: Address, now: Instant) {
@@ -295,11 +300,11 @@ public struct Node {
             case .write(let id, let bytes): effects.append(.writeSession(id, bytes: bytes))
             case .finish(let id): effects.append(.finishSession(id))
             case .reset(let id): effects.append(.resetSession(id))
-            case .audit(let task, let serial):
-                effects.append(.store(.read(ReadRequest(audit: task)), operations.give(.audit(serial))))
-            case .copy(let task, let purpose): effects.append(.store(.read(ReadRequest(copy: task)), operations.give(.copy(purpose))))
-            case .copyNews(let news): effects.append(news: .copy(news))
-            case .read(let request, let id): effects.append(.store(.read(request), operations.give(.read(id))))
+            case .audit(let task, let serial): effects.append(task: .audit(task), operations.give(.audit(serial)))
+            case .examine(let question, let id): effects.append(task: .audit(.examine(question)), operations.give(.examine(id)))
+            case .copy(let task, let purpose): effects.append(task: .snapshot(task), operations.give(.copy(purpose)))
+            case .copyNews(let news): effects.append(notification: .snapshot(news))
+            case .read(let request, let id): effects.append(task: .read(request), operations.give(.read(id)))
             case .arrived(let chunk):
                 // A session brings what broadcast has brought meanwhile, too.
                 if ledger.contains(chunk.id) { effects.append(.measure(.duplicate(chunk.id))) } else { _ = offer(chunk, into: &effects) }

@@ -5,6 +5,8 @@ struct StoreOperations: Sendable {
         case read(SessionID)
         /// For the audit, which numbers its questions.
         case audit(UInt64)
+        /// For a peer's audit.
+        case examine(SessionID)
         indirect case copy(CopyPurpose)
         case saveMembers([MemberRecord])
     }
@@ -23,11 +25,23 @@ struct StoreOperations: Sendable {
         return token
     }
 
-    /// What an answer is the answer to.
-    mutating func take(_ token: StoreToken) -> Purpose {
+    /// Removes the task that a reply belongs to, and returns its purpose.
+    mutating func take(_ token: StoreToken) -> Purpose { out.remove(at: index(of: token)).purpose }
+
+    func kind(of token: StoreToken) -> StoreTask.Kind {
+        switch out[index(of: token)].purpose {
+        case .apply: .apply
+        case .read: .read
+        case .audit, .examine: .audit
+        case .copy: .snapshot
+        case .saveMembers: .saveMembers
+        }
+    }
+
+    private func index(of token: StoreToken) -> Int {
         guard let index = out.firstIndex(where: { $0.token == token }) else {
             preconditionFailure("the store answers each operation once: token \(token.number) is not out")
         }
-        return out.remove(at: index).purpose
+        return index
     }
 }

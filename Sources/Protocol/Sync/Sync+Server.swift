@@ -42,10 +42,9 @@ extension Sync {
                 throw MalformedInput("a sketch of \(sketch.width) columns, which were not asked for")
             }
             answer(sketch, isLast: isLast, canWiden: canWiden, at: index, ledger: context.ledger, into: &outputs)
-        case (.idle, .request(let request)) where request.audit != nil:
-            guard case .examine(let question)? = request.audit else { throw MalformedInput("a task that is for no peer") }
+        case (.idle, .examine(let question)):
             served[index].state = .examining
-            outputs.append(.read(ReadRequest(audit: .examine(answerable(question, ledger: context.ledger))), for: served[index].id))
+            outputs.append(.examine(answerable(question, ledger: context.ledger), for: served[index].id))
         case (.idle, .request(let request)):
             let wants = request.wants.compactMap { sensible($0, ledger: context.ledger) }
             let overflow = Array(wants.dropFirst(limits.syncRequestRanges))
@@ -54,11 +53,12 @@ extension Sync {
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
         case (_, .copy(let frame)): try giverReceived(frame, at: index, now: now, into: &outputs)
-        case (.reading, .request), (.examining, .request), (.estimating, .request), (.giving, .request):
+        case (.reading, .request), (.examining, .request), (.estimating, .request), (.giving, .request), (.reading, .examine),
+            (.examining, .examine), (.estimating, .examine), (.giving, .examine):
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
-            (_, .wider), (.estimating, .greeting), (.giving, .greeting):
+            (_, .wider), (.estimating, .greeting), (.giving, .greeting), (.opened, .examine), (.comparing, .examine):
             throw MalformedInput("a frame that is out of place")
         }
     }
@@ -81,19 +81,19 @@ extension Sync {
     }
 
     /// Sends the rows that the store read for an audit.
-    private mutating func tell(_ result: StoreResult, at index: Int, now: Instant, into outputs: inout [Output]) {
+    mutating func examined(_ result: AuditResult?, for id: SessionID, now: Instant, into outputs: inout [Output]) {
+        guard let index = served.firstIndex(where: { $0.id == id }) else { return }
         served[index].heardAt = now
         served[index].state = .idle
         var writer = ByteWriter()
-        if case .answer(let answer)? = result.audit { SyncFrame.rows(answer).write(to: &writer) }
+        if case .answer(let answer)? = result { SyncFrame.rows(answer).write(to: &writer) }
         SyncFrame.end(remaining: []).write(to: &writer)
         write(writer, to: served[index].id, into: &outputs)
     }
 
     /// Sends what the store read. A session that is gone by now needs nothing.
-    mutating func read(_ result: StoreResult, for id: SessionID, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
+    mutating func read(_ result: StoreReply, for id: SessionID, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
         guard let index = served.firstIndex(where: { $0.id == id }) else { return }
-        if case .examining = served[index].state { return tell(result, at: index, now: now, into: &outputs) }
         guard case .reading(let overflow) = served[index].state else {
             preconditionFailure("a served session reads when the store answers")
         }
@@ -121,7 +121,7 @@ extension Sync {
         case .failed:
             served.remove(at: index)
             refuse(id, .storeFailed, needsEnvelope: false, into: &outputs)
-        case .applied, .savedMembers:
+        case .applied, .savedMembers, .audit, .snapshot, .unsupported:
             preconditionFailure("the store answers a read with what it read, or with a failure")
         }
     }

@@ -34,9 +34,11 @@ public struct Sync {
         case sessionFinished(SessionID)
         case sessionLost(SessionID)
         /// The store answered `Output.read`.
-        case read(StoreResult, for: SessionID)
-        /// Our store answered `Output.audit`.
-        case audited(StoreResult, serial: UInt64)
+        case read(StoreReply, for: SessionID)
+        /// Our store answered `Output.audit`; nil if it could not.
+        indirect case audited(AuditResult?, serial: UInt64)
+        /// The store answered `Output.examine`; nil if it could not.
+        indirect case examined(AuditResult?, for: SessionID)
         /// Our store answered `Output.copy`.
         indirect case copyAnswered(CopyResult, CopyPurpose)
         /// Compare all rows with those of peers, now.
@@ -51,6 +53,8 @@ public struct Sync {
         case reset(SessionID)
         case read(ReadRequest, for: SessionID)
         indirect case audit(AuditTask, serial: UInt64)
+        /// Reads the rows that a peer's audit asks for.
+        indirect case examine(AuditQuestion, for: SessionID)
         indirect case copy(CopyTask, CopyPurpose)
         indirect case copyNews(CopyNews)
         /// For the queue before the store.
@@ -164,6 +168,8 @@ public struct Sync {
             read(result, for: id, now: now, ledger: context.ledger, into: &outputs)
         case .audited(let result, let serial):
             audited(result, serial: serial, now: now, context: context, into: &outputs)
+        case .examined(let result, let id):
+            examined(result, for: id, now: now, into: &outputs)
         case .copyAnswered(let result, let purpose):
             copyAnswered(result, purpose, now: now, into: &outputs)
         case .auditWanted:

@@ -26,6 +26,8 @@ enum SyncFrame {
     case state(StateFrame)
     /// Client: send these.
     case request(ReadRequest)
+    /// Client: send your rows in these key ranges, for an audit. On the wire this is a request for no versions, followed by the question.
+    case examine(AuditQuestion)
     /// Server: a chunk that was asked for.
     case chunk(Chunk)
     /// Server: of these, which were asked for, nothing is left.
@@ -94,8 +96,8 @@ enum SyncFrame {
         case .state: return .state(try StateFrame(from: &reader))
         case .request:
             let byteLimit = try reader.readVarint()
-            var request = ReadRequest(wants: try reader.readWants(), byteLimit: Int(min(byteLimit, UInt64(Int32.max))))
-            if !reader.isAtEnd, try reader.readByte() == auditMark { request.audit = .examine(try reader.readAuditQuestion()) }
+            let request = ReadRequest(wants: try reader.readWants(), byteLimit: Int(min(byteLimit, UInt64(Int32.max))))
+            if !reader.isAtEnd, try reader.readByte() == auditMark { return .examine(try reader.readAuditQuestion()) }
             return .request(request)
         case .chunk: return .chunk(try reader.readChunk())
         case .empties:
@@ -144,10 +146,12 @@ enum SyncFrame {
             body.write(Kind.request.rawValue)
             body.writeVarint(UInt64(max(0, request.byteLimit)))
             body.writeWants(request.wants)
-            if case .examine(let question)? = request.audit {
-                body.write(Self.auditMark)
-                body.write(question)
-            }
+        case .examine(let question):
+            body.write(Kind.request.rawValue)
+            body.writeVarint(UInt64(AuditTask.answerBytes))
+            body.writeWants([])
+            body.write(Self.auditMark)
+            body.write(question)
         case .chunk(let chunk):
             body.write(Kind.chunk.rawValue)
             body.write(chunk)

@@ -60,7 +60,7 @@ extension NodeDriver {
         // Who is down, every node sees for itself; told by all, one death would change the conditions of the whole cluster.
         told.healthProblems.removeAll { $0.kind == .cutOff }
         let lags = watch?.origins.lags(now: .now) ?? []
-        send(on: .report(told, lags: lags))
+        send(.report(told, lags: lags))
     }
 
     private func condition(now: Instant) -> MemberCondition {

@@ -79,7 +79,7 @@ extension NodeDriver {
         }
         // The new node knows of no copy, and would never drop one: a half-made one holds the write-ahead log back, and both take room.
         former.copies.stop()
-        former.writer.perform(.read(ReadRequest(copy: .dropTaken))) { _ in }
+        former.writer.perform(.snapshot(.dropTaken)) { _ in }
         watch?.hear(CopyTask.dropTaken, now: .now)
         let copies = CopyThread(former.readers.source)
         running = Running(

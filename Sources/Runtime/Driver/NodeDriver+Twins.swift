@@ -15,7 +15,7 @@ extension NodeDriver {
                     }
                     switch parted {
                     case .identityGivenUp: writer.end(because: .identityTaken)
-                    case .renumbered(let changes): if !changes.isEmpty { loop.execute { self.storeChanged(changes) } }
+                    case .renumbered(let changes): if !changes.isEmpty { loop.execute { self.storeUpdated(StoreUpdate(changes: changes)) } }
                     }
                     return
                 } catch {

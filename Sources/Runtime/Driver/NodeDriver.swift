@@ -40,11 +40,6 @@ final class NodeDriver: @unchecked Sendable {
         let copies: CopyThread
     }
 
-    private enum Input {
-        case event(Event)
-        case errand(Errand)
-    }
-
     let loop: EventLoop
     private let commits: CommitCall
     /// Completed when the farewell is on its way.
@@ -71,7 +66,7 @@ final class NodeDriver: @unchecked Sendable {
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
     /// Events that wait for the one that is being handled; more than one only while timers fire or a transport calls back.
-    private var backlog = Queue<Input>()
+    private var backlog = Queue<NodeInput>()
     private var isHandling = false
     private var timers = DeadlineHeap<Timer>()
     private var alarm: (at: Instant, deadline: Deadline)?
@@ -165,9 +160,9 @@ final class NodeDriver: @unchecked Sendable {
     /// Hands an event to the node and does what the node wants, then the same with what happened meanwhile.
     func deliver(_ event: Event) { take(.event(event)) }
 
-    func send(on errand: Errand) { take(.errand(errand)) }
+    func send(_ command: NodeCommand) { take(.command(command)) }
 
-    private func take(_ input: Input) {
+    private func take(_ input: NodeInput) {
         loop.preconditionCurrent()
         guard running != nil else { return }
         backlog.append(input)
@@ -179,17 +174,11 @@ final class NodeDriver: @unchecked Sendable {
         isHandling = true
         while running != nil, let input = backlog.popFirst() {
             let now = Instant.now
-            switch input {
-            case .event(let event):
-                running?.node.handle(event, now: now, into: &effects)
-                running?.recorder?.append(event, now: now, effects: effects.items)
-            case .errand(let errand):
-                running?.node.handle(errand, now: now, into: &effects)
-                running?.recorder?.append(Event(errand), now: now, effects: effects.items)
-            }
+            running?.node.handle(input: input, now: now, into: &effects)
+            running?.recorder?.append(Event(input), now: now, effects: effects.items)
             effects.drain {
                 perform($0, now: now)
-            } thenNews: {
+            } thenNotifications: {
                 hear($0, now: now)
             }
             compression?.forgetMessages()
@@ -199,12 +188,12 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     /// Delivers what the store has written, which somebody may wait for. Comes from the writer's thread, never within another event.
-    private func deliverWritten(_ event: Event) {
-        deliver(event)
+    private func deliverWritten(_ input: NodeInput) {
+        take(input)
         if !waits.isEmpty, let ledger = running?.node.ledger { waits.look(at: ledger) }
     }
 
-    func storeChanged(_ changes: [LedgerChange]) { deliverWritten(.storeChanged(changes)) }
+    func storeUpdated(_ update: StoreUpdate) { deliverWritten(.storeUpdated(update)) }
 
     /// Queries ask for gaps as well.
     private func passOnAbsentVersions() {
@@ -222,20 +211,20 @@ final class NodeDriver: @unchecked Sendable {
     func transactionCommitted(_ chunks: [Chunk]) {
         watch?.writes.succeeded()
         watch?.counters.versionsCommitted += 1
-        deliverWritten(.transactionCommitted(chunks))
+        deliverWritten(.event(.transactionCommitted(chunks)))
         commits.heard(isAlone: isAlone)
     }
 
     private func stored(
-        _ token: StoreToken, _ result: StoreResult, for node: Int, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
+        _ token: StoreToken, _ reply: StoreReply, for node: Int, isWrite: Bool = true, lags: [(actor: ActorID, lag: Duration)] = []
     ) {
         guard node == formerNodes else { return storedForFormerNode() }
         let now = Instant.now
         notePause(now: now)
-        if case .failed(let reason) = result { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
+        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { watch?.writes.succeeded() }
         watch?.merged(lags, among: members, now: now)
         for each in lags { counted.commitLag.record(each.lag) }
-        deliverWritten(.stored(token, result))
+        deliverWritten(.storeReplied(token, reply))
     }
 
     /// The database refused a write. It is tried again now and then, because nobody else might.
@@ -283,7 +272,7 @@ final class NodeDriver: @unchecked Sendable {
         self.address.withLock { $0 = address }
         lookAtCertificates()
         closeConnections()
-        send(on: .move(to: address))
+        send(.move(to: address))
     }
 
     /// The certificates may be others, or the address that they have to name.
@@ -318,7 +307,7 @@ final class NodeDriver: @unchecked Sendable {
         case .resetSession(let session):
             compression?.forget(session)
             running?.transport.resetSession(session)
-        case .store(let operation, let token): store(operation, token)
+        case .store(let operation, let token): store(StoreTask(operation), token)
         case .showMembers(let changes): if !isRenewing { show(changes) }
         case .schedule(let timer, let deadline): timers.insert(timer, at: deadline)
         case .notify(let notice): if !isRenewing { tell(notice, now: now) }
@@ -336,26 +325,23 @@ final class NodeDriver: @unchecked Sendable {
         running?.members.show(changes)
     }
 
-    private func store(_ operation: StoreOperation, _ token: StoreToken) {
+    /// Runs a task on the writer, a reader or the snapshot thread.
+    private func store(_ task: StoreTask, _ token: StoreToken) {
+        guard let writer = running?.writer, let readers = running?.readers, let copies = running?.copies else { return }
         let (wallClock, node) = (configuration.store.wallClock, formerNodes)
-        switch operation {
+        let answer = { @Sendable [self] (reply: StoreReply) in loop.execute { self.stored(token, reply, for: node, isWrite: false) } }
+        switch task {
         case .apply(let chunks, _):
             leads.look(at: chunks, wall: wallClock(), now: .now)
-            running?.writer.perform(operation) { [self] result in
-                let lags = LagWindow.lags(of: chunks, in: result, wall: wallClock())
-                loop.execute { self.stored(token, result, for: node, lags: lags) }
+            writer.perform(task) { [self] reply in
+                let lags = LagWindow.lags(of: chunks, in: reply, wall: wallClock())
+                loop.execute { self.stored(token, reply, for: node, lags: lags) }
             }
-        case .saveMembers:
-            running?.writer.perform(operation) { [self] result in loop.execute { self.stored(token, result, for: node) } }
-        case .read(let request):
-            let answer = { @Sendable [self] (result: StoreResult) in loop.execute { self.stored(token, result, for: node, isWrite: false) }
-            }
-            if let task = request.copy { watch?.hear(task, now: .now) }
-            if request.needsWriter { return running?.writer.perform(operation, completion: answer) ?? () }
-            if let task = request.copy {
-                return running?.copies.perform(task) { answer(.copied($0)) } ?? ()
-            }
-            running?.readers.read(request, completion: answer)
+        case .saveMembers: writer.perform(task) { [self] reply in loop.execute { self.stored(token, reply, for: node) } }
+        case .read, .audit: if task.needsWriter { writer.perform(task, completion: answer) } else { readers.read(task, completion: answer) }
+        case .snapshot(let step):
+            watch?.hear(step, now: .now)
+            if task.needsWriter { writer.perform(task, completion: answer) } else { copies.perform(step) { answer(.snapshot($0)) } }
         }
     }
 
@@ -402,13 +388,13 @@ final class NodeDriver: @unchecked Sendable {
         return others.isEmpty ? [.unmet] : others.filter { $0.state != .left }.map(\.record.actor)
     }
 
-    private func hear(_ news: News, now: Instant) {
-        watch?.hear(news, now: now)
-        switch news {
-        case .absenceChanged: passOnAbsentVersions()
-        case .part(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
+    private func hear(_ notification: NodeNotification, now: Instant) {
+        watch?.hear(notification, now: now)
+        switch notification {
+        case .absentVersionsChanged: passOnAbsentVersions()
+        case .resolveClone(let parting): if let writer = running?.writer { carryOut(parting, writer, logger) }
         case .audited: if watch?.auditLog.isBehind == true { repeatAuditLater() }
-        case .caughtUp, .strangerHeard, .copy: break
+        case .caughtUp, .foreignNodeSeen, .snapshot: break
         }
     }
 

@@ -52,7 +52,7 @@ extension NodeRuntime: Administration {
         try await withStoreThenNode { (store: Store) throws(StoreError) in
             try store.mergeBuffered(actor, version: version)
         } _: { driver, result in
-            if !result.1.isEmpty { driver.storeChanged(result.1) }
+            if !result.1.isEmpty { driver.storeUpdated(StoreUpdate(changes: result.1)) }
             return result.0
         }
     }

@@ -10,7 +10,7 @@ extension NodeRuntime {
 
     package func hosts(withLags: Bool) async -> [HostReport] {
         if withLags {
-            await ask { $0.send(on: .askForLags) }
+            await ask { $0.send(.requestLags) }
             while let asked = await ask({ $0.running?.node.awaitsLagsSince }) ?? nil, Instant.now - asked < Self.lagPatience {
                 guard (try? await Task.sleep(for: Self.lagLook)) != nil else { break }
             }

@@ -52,7 +52,7 @@ extension NodeRuntime {
                     store.review(quarantine)
                 }
                 let isFetchDue = count % Self.reviewsPerFetch == 0 && quarantine.reports.contains { $0.entry.work.kind == .version }
-                if hasReleased || isFetchDue { driver.loop.execute { driver.storeChanged([.schemaChanged]) } }
+                if hasReleased || isFetchDue { driver.loop.execute { driver.storeUpdated(StoreUpdate(mayAcceptRefused: true)) } }
                 if isLast { return }
             }
         }

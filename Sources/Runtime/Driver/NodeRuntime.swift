@@ -285,7 +285,7 @@ public final class NodeRuntime: Sendable {
     }
 
     /// Compares all rows with those of other members, now; the status tells what comes of it.
-    public func beginAudit() async { await ask { $0.send(on: .audit) } }
+    public func beginAudit() async { await ask { $0.send(.audit) } }
 
     /// Closes every connection to other nodes. They are made anew when they are wanted, which is at once.
     public func closeConnections() async { await ask { $0.closeConnections() } }
@@ -367,8 +367,8 @@ extension WriterThread.Opened {
         let checkpoints = CheckpointThread(
             checkpointer, warningBytes: configuration.maintenance.logWarningBytes, relief: relief, logger: logger, fatal: fatal,
             pace: { [writer] in writer.pace($0) }, finish: { [writer] in writer.finishCheckpoint() })
-        writer.beginMaintenance(checkpoints, logger: logger) { changes in
-            driver.loop.execute { driver.storeChanged(changes) }
+        writer.beginMaintenance(checkpoints, logger: logger) { update in
+            driver.loop.execute { driver.storeUpdated(update) }
         }
         return checkpoints
     }

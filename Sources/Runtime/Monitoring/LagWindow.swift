@@ -72,7 +72,7 @@ extension LagWindow {
     /// How long each version that `result` completed was on its way: from the commit at its origin, as the chunks'
     /// timestamps tell, to `wall`, nanoseconds since 1970. Versions of which nothing in `chunks` tells are left out, and so
     /// are those whose clock is so far ahead that it would be refused.
-    static func lags(of chunks: [Chunk], in result: StoreResult, wall: Int64) -> [(actor: ActorID, lag: Duration)] {
+    static func lags(of chunks: [Chunk], in result: StoreReply, wall: Int64) -> [(actor: ActorID, lag: Duration)] {
         guard case .applied(let changes, _) = result else { return [] }
         var lags: [(actor: ActorID, lag: Duration)] = []
         for change in changes {

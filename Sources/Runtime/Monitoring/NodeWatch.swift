@@ -93,16 +93,16 @@ struct NodeWatch {
         }
     }
 
-    mutating func hear(_ news: News, now: Instant) {
-        switch news {
+    mutating func hear(_ notification: NodeNotification, now: Instant) {
+        switch notification {
         case .caughtUp:
             guard company != .caughtUp else { return }
             company = .caughtUp
             presence.caughtUp(at: now)
             logger.info("caught up with the cluster")
-        case .strangerHeard(let address): strangers.look(at: address, logger)
+        case .foreignNodeSeen(let address): strangers.look(at: address, logger)
         case .audited(let status): auditLog.look(at: status, now: now, logger)
-        case .part(let parting):
+        case .resolveClone(let parting):
             hadTwin = true
             guard let address = parting.address else {
                 return logger.error(
@@ -113,8 +113,8 @@ struct NodeWatch {
             logger.error(
                 "another process has this node's identity: its machine or database was copied",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new identity"])
-        case .copy(let news): copies.hear(news, now: now, logger)
-        case .absenceChanged: break
+        case .snapshot(let news): copies.hear(news, now: now, logger)
+        case .absentVersionsChanged: break
         }
     }
 

@@ -166,7 +166,7 @@ extension ReaderPool {
             connection.gate.enter(.next())
             connection.gate.allow(Self.readTimeout)
             state.withLock { $0.reading.append(connection) }
-            let result = connection.reader.read(read.request)
+            let result = connection.reader.execute(read.task)
             connection.gate.leave()
             giveBack(connection) { state in state.reading.removeAll { $0 === connection } }
             read.completion(result)

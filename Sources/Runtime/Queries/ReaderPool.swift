@@ -10,8 +10,8 @@ import PatinaStore
 /// connections are kept for the reads that other nodes' sync asks for, so that queries cannot keep the cluster from converging.
 final class ReaderPool: Sendable {
     struct Read: Sendable {
-        var request: ReadRequest
-        var completion: @Sendable (StoreResult) -> Void
+        var task: StoreTask
+        var completion: @Sendable (StoreReply) -> Void
     }
 
     struct State: Sendable {
@@ -97,11 +97,11 @@ final class ReaderPool: Sendable {
     }
 
     /// Reads versions for a peer; `completion` is called on a reader's thread, or at once when the request is refused.
-    func read(_ request: ReadRequest, completion: @escaping @Sendable (StoreResult) -> Void) {
+    func read(_ task: StoreTask, completion: @escaping @Sendable (StoreReply) -> Void) {
         let refusal = submit { state -> StoreError? in
             if state.isStopped { return .closed }
             guard state.reads.count < bounds.waitingReads else { return .busy(message: "too many reads wait for the database") }
-            state.reads.append(Read(request: request, completion: completion))
+            state.reads.append(Read(task: task, completion: completion))
             return nil
         }
         if let refusal { completion(.failed(reason: refusal.description)) }

@@ -9,7 +9,7 @@ extension WriterThread {
     struct Maintenance: Sendable {
         var checkpoints: CheckpointThread
         /// What `Store.upkeep` changed, for the node.
-        var changed: @Sendable ([LedgerChange]) -> Void
+        var changed: @Sendable (StoreUpdate) -> Void
         var logger: Logger
     }
 
@@ -25,7 +25,7 @@ extension WriterThread {
             case .upkeep:
                 let done = try store.upkeep()
                 hasMore = done.hasMore
-                if !done.changes.isEmpty { changed?(done.changes) }
+                if !done.update.isEmpty { changed?(done.update) }
             case .task(let task): hasMore = try store.maintain(task)
             }
         }
@@ -64,7 +64,7 @@ extension WriterThread {
     // MARK: From any thread
 
     /// From now on the writer does, when nobody waits or it is overdue, what keeps the database small. Called once.
-    func beginMaintenance(_ checkpoints: CheckpointThread, logger: Logger, changed: @escaping @Sendable ([LedgerChange]) -> Void) {
+    func beginMaintenance(_ checkpoints: CheckpointThread, logger: Logger, changed: @escaping @Sendable (StoreUpdate) -> Void) {
         tell { $0.maintenance = Maintenance(checkpoints: checkpoints, changed: changed, logger: logger) }
     }
 

@@ -20,7 +20,7 @@ package enum Happening {
     case transportEvent(host: Int, life: Int, Event)
     /// A connection whose other end is gone has been silent for too long.
     case connectionExpires(connection: Int, epoch: UInt64)
-    case storeFinishes(host: Int, life: Int, StoreOperation, StoreToken)
+    case storeFinishes(host: Int, life: Int, StoreTask, StoreToken)
     /// The storage failed for good while something was written that nobody waits for.
     case storeBreaks(host: Int, life: Int, reason: String)
     /// A step of what the store does by itself.

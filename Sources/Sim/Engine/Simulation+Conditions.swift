@@ -20,7 +20,7 @@ extension Simulation {
         condition.missingVersions = process.node.lack.versions
         condition.freeBytes = 1 << (30 + time.nanoseconds / Self.roomPeriod.nanoseconds % 8)
         trace.record(.timer, host: host.index, at: clock.now)
-        deliver(Event(.report(condition)), to: host)
+        deliver(input: .command(.report(condition)), to: host)
         scheduleCondition(at: host)
     }
 }

@@ -56,7 +56,7 @@ extension Simulation {
             let done = try store.upkeep()
             trace.record(.upkeep, host: host.index, at: clock.now)
             trace.record(number: UInt64(done.changes.count))
-            if !done.changes.isEmpty, mutant != .waitingNotTold { deliver(.storeChanged(done.changes), to: host) }
+            if !done.update.isEmpty, mutant != .waitingNotTold { deliver(input: .storeUpdated(done.update), to: host) }
             scheduleTurn(at: host)
         } catch {
             noteFailure(of: error, at: host, "upkeep")

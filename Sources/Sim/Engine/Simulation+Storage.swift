@@ -6,14 +6,14 @@ import PatinaStore
 /// takes its turns.
 extension Simulation {
     /// Storage work that a node asked for: writes wait for each other, reads do not.
-    func startStore(_ operation: StoreOperation, _ token: StoreToken, at host: Host) {
+    func startStore(_ task: StoreTask, _ token: StoreToken, at host: Host) {
         let done: Instant
-        switch operation {
+        switch task {
         case .apply, .saveMembers: done = write(at: host)
-        case .read(let request) where request.copy?.isOfTaker == true: done = write(at: host)
-        case .read: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
+        case .snapshot where task.needsWriter: done = write(at: host)
+        case .read, .audit, .snapshot: done = clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         }
-        heap.push(.storeFinishes(host: host.index, life: host.life, operation, token), at: done.nanoseconds)
+        heap.push(.storeFinishes(host: host.index, life: host.life, task, token), at: done.nanoseconds)
     }
 
     /// Takes no time and leaves no trace but that of a disk that fails: nothing that a node does depends on it.
@@ -36,23 +36,26 @@ extension Simulation {
     }
 
     /// The work takes effect when it finishes: a crash before that leaves no trace of it.
-    package func storeFinishes(_ operation: StoreOperation, _ token: StoreToken, at host: Host, life: Int) {
+    package func storeFinishes(_ task: StoreTask, _ token: StoreToken, at host: Host, life: Int) {
         guard host.life == life, host.isUp else { return }
-        let result: StoreResult
+        let reply: StoreReply
         if let mutant {
-            let asked = mutated(operation, by: mutant)
-            let answer = asked.map { host.perform($0) } ?? pretended(operation)
+            let asked = mutated(task, by: mutant)
+            let answer = asked.map { host.perform($0) } ?? pretended(task)
             guard let told = mutated(answer, at: host, by: mutant) else { return }
-            result = told
+            reply = told
         } else {
-            result = host.perform(operation)
+            reply = host.perform(task)
         }
         chargeSyncs(to: host)
         trace.record(.stored, host: host.index, at: clock.now)
         trace.record(number: token.number)
-        switch result {
+        switch reply {
         case .applied(let changes, let refused): trace.record(number: UInt64(changes.count) << 32 | UInt64(refused.count))
         case .read(let chunks, let empties, _): trace.record(number: UInt64(chunks.count) << 32 | UInt64(empties.count))
+        // The trace counts the chunks of a reply's public form.
+        case .audit, .snapshot: trace.record(number: 1 << 32)
+        case .unsupported: trace.record(number: 0)
         case .savedMembers: break
         case .failed(let reason):
             trace.record(number: .max)
@@ -60,7 +63,7 @@ extension Simulation {
         }
         // The process may have ended because of it.
         guard host.life == life, host.isUp else { return }
-        deliver(.stored(token, result), to: host)
+        deliver(input: .storeReplied(token, reply), to: host)
         scheduleUpkeep(of: host)
         checkpointIfLong(at: host)
         scheduleTurn(at: host)
@@ -138,22 +141,22 @@ extension Simulation {
 }
 
 extension Host {
-    fileprivate func perform(_ operation: StoreOperation) -> StoreResult {
-        if let light { return light.perform(operation, wall: wall.nanoseconds) }
+    fileprivate func perform(_ task: StoreTask) -> StoreReply {
+        if let light { return light.perform(task, wall: wall.nanoseconds) }
         guard let process, let store = process.store else { preconditionFailure("a machine that is asked has a store of either kind") }
-        return process.perform(operation, on: store)
+        return process.perform(task, on: store)
     }
 }
 
 extension Process {
     /// Reads go beside the writer where there is a disk, on a connection that stays.
-    fileprivate func perform(_ operation: StoreOperation, on store: Store) -> StoreResult {
-        guard case .read(let request) = operation, store.leavesCheckpoints, !request.needsWriter, request.copy == nil else {
-            return store.perform(operation)
+    fileprivate func perform(_ task: StoreTask, on store: Store) -> StoreReply {
+        guard store.leavesCheckpoints, !task.needsWriter, task.kind != .snapshot else {
+            return store.execute(task)
         }
         do throws(StoreError) {
             if reader == nil { reader = try store.makeReader() }
-            return reader?.read(request) ?? store.perform(operation)
+            return reader?.execute(task) ?? store.execute(task)
         } catch {
             return .failed(reason: "\(error)")
         }

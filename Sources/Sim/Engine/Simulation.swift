@@ -202,8 +202,8 @@ public final class Simulation {
         case .transportEvent(let host, let life, let event): transportEventArrives(event, at: hosts[host], life: life)
         case .connectionExpires(let connection, let epoch):
             if connections[connection].epoch == epoch { lose(connection, initiator: nil) }
-        case .storeFinishes(let host, let life, let operation, let token):
-            storeFinishes(operation, token, at: hosts[host], life: life)
+        case .storeFinishes(let host, let life, let task, let token):
+            storeFinishes(task, token, at: hosts[host], life: life)
         case .storeBreaks(let host, let life, let reason): storeBreaks(at: hosts[host], life: life, reason)
         case .storeUpkeep(let host, let life): storeUpkeep(at: hosts[host], life: life)
         case .storeMaintains(let host, let life): storeMaintains(at: hosts[host], life: life)
@@ -239,6 +239,22 @@ public final class Simulation {
         guard let process = host.process else { preconditionFailure("an event for host \(host.index), which is down") }
         process.node.handle(event, now: clock.now, into: &effects)
         nodeLogs?.append(event, of: host.index, now: clock.now, effects: effects.items)
+        finishInput(of: process, at: host)
+    }
+
+    /// As `deliver`, for what comes from the node's own store and engine.
+    package func deliver(input: NodeInput, to host: Host) {
+        if case .event(let event) = input { return deliver(event, to: host) }
+        guard let process = host.process else { preconditionFailure("an input for host \(host.index), which is down") }
+        crossings?.events.append((host, Event(input)))
+        let input = host.wire == .laterMinor ? LaterWire.grown(input: input) : input
+        process.node.handle(input: input, now: clock.now, into: &effects)
+        nodeLogs?.append(Event(input), of: host.index, now: clock.now, effects: effects.items)
+        finishInput(of: process, at: host)
+    }
+
+    @inline(__always)
+    private func finishInput(of process: Process, at host: Host) {
         events += 1
         if hinderedHosts > 0 { host.busyUntil = clock.now + host.eventCost }
         #if DEBUG
@@ -246,16 +262,16 @@ public final class Simulation {
         #else
             if events % Self.invariantStride == 0 { process.node.checkInvariants() }
         #endif
-        let news = effects.news
-        if !effects.isEmpty { perform(for: host) } else if !news.isEmpty { effects.drain { _ in } }
-        for item in news { hear(item, at: host) }
+        let notifications = effects.notifications
+        if !effects.isEmpty { perform(for: host) } else if !notifications.isEmpty { effects.drain { _ in } }
+        for item in notifications { hear(item, at: host) }
     }
 
-    private func hear(_ news: News, at host: Host) {
-        switch news {
-        case .part(let parting): schedule(parting, at: host)
-        case .copy(let news): referee.copied(news, at: host.index, now: clock.now)
-        case .caughtUp, .strangerHeard, .audited, .absenceChanged: break
+    private func hear(_ notification: NodeNotification, at host: Host) {
+        switch notification {
+        case .resolveClone(let parting): schedule(parting, at: host)
+        case .snapshot(let news): referee.copied(news, at: host.index, now: clock.now)
+        case .caughtUp, .foreignNodeSeen, .audited, .absentVersionsChanged: break
         }
     }
 
@@ -290,7 +306,7 @@ public final class Simulation {
             case .writeSession(let id, let bytes): writeSession(id, .bytes(bytes), at: host)
             case .finishSession(let id): writeSession(id, .finish, at: host)
             case .resetSession(let id): resetSession(id, at: host)
-            case .store(let operation, let token): startStore(operation, token, at: host)
+            case .store(let operation, let token): startStore(StoreTask(operation), token, at: host)
             case .showMembers(let changes): if showsMembers { showMembers(changes, at: host) }
             case .notify(let notice):
                 referee.noticed(notice, at: host, in: self)

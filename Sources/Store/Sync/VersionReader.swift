@@ -46,19 +46,29 @@ struct VersionReader {
         }
     }
 
-    func read(_ request: ReadRequest) throws(StoreError) -> StoreResult {
+    func read(_ request: ReadRequest) throws(StoreError) -> StoreReply {
         try connection.statement(.beginReading).run()
         defer { connection.rollBack() }
         return try answer(request)
     }
 
+    /// Reads the rows that an audit asks for, in one read transaction.
+    func audit(_ task: AuditTask) throws(StoreError) -> AuditResult {
+        try connection.statement(.beginReading).run()
+        defer { connection.rollBack() }
+        try refreshClocksIfNeeded()
+        return try RowAuditor(clocks: clocks).answer(task, byteLimit: AuditTask.answerBytes)
+    }
+
+    private func refreshClocksIfNeeded() throws(StoreError) {
+        guard refreshesClocks else { return }
+        try clocks.refresh(fromStart: false)
+        try clocks.catalog.readWhatIsHeld(connection)
+    }
+
     /// As `read`, within a snapshot that is open.
-    func answer(_ request: ReadRequest) throws(StoreError) -> StoreResult {
-        if refreshesClocks {
-            try clocks.refresh(fromStart: false)
-            try clocks.catalog.readWhatIsHeld(connection)
-        }
-        if let task = request.audit { return .audited(try RowAuditor(clocks: clocks).answer(task, byteLimit: request.byteLimit)) }
+    func answer(_ request: ReadRequest) throws(StoreError) -> StoreReply {
+        try refreshClocksIfNeeded()
         var answer = Answer(byteLimit: request.byteLimit, rowsLeft: rowLimit, hasThinVersions: try ThinVersions.areThere(connection))
         var remaining: [ReadRequest.Want] = []
         for (index, want) in request.wants.enumerated() {

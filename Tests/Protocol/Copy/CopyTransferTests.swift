@@ -198,14 +198,14 @@ import Testing
         ]
         for task in tasks {
             var writer = ByteWriter()
-            writer.write(StoreOperation.read(ReadRequest(copy: task)))
+            writer.write(StoreOperation(.snapshot(task)))
             var reader = ByteReader(writer.bytes)
-            #expect(try reader.readStoreOperation() == .read(ReadRequest(copy: task)))
+            #expect(try StoreTask(reader.readStoreOperation()) == .snapshot(task))
         }
         let results: [CopyResult] = [
             .done, .facts(CopyPair().facts), .made(bytes: 9, isWhole: false, isUrgent: true), .piece([3]), .refused("no"),
             .installed([.completed(Sample.actor(2), versions: 1...4)]),
         ]
-        for result in results { #expect(StoreResult.copied(result).copy == result) }
+        for result in results { #expect(StoreReply(StoreResult(.snapshot(result)), answering: .snapshot) == .snapshot(result)) }
     }
 }

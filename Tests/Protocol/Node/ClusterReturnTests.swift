@@ -69,7 +69,7 @@ import Testing
         let missing = cluster.members[2].node.absentVersions.missing(LedgerEntry(), of: Sample.actor(0))
         #expect(missing.count == 300)
         cluster.members[2].store.refused = []
-        cluster.handle(.storeChanged([.schemaChanged]), at: 2)
+        cluster.handle(.storeChanged(StoreUpdate(mayAcceptRefused: true).encoded), at: 2)
         #expect(cluster.run(atMost: .seconds(4)) { $0.isConverged } != nil)
         #expect(cluster.firstDifference() == nil)
     }

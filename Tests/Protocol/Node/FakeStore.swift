@@ -110,11 +110,11 @@ struct FakeStore {
         var chunks: [Chunk] = []
         var empties: [EmptyVersions] = []
         var bytes = 0
-        switch request.audit {
-        case .survey: return .audited(.survey(nil))
-        case .examine: return .audited(.answer(AuditAnswer()))
-        case .repair: return .audited(.outdated)
-        case nil: break
+        switch StoreTask(StoreOperation.read(request)) {
+        case .audit(.survey): return StoreResult(.audit(.survey(nil)))
+        case .audit(.examine): return StoreResult(.audit(.answer(AuditAnswer())))
+        case .audit(.repair): return StoreResult(.audit(.outdated))
+        default: break
         }
         for (index, want) in request.wants.enumerated() {
             // Peers may ask for everything up to the last number that there is.

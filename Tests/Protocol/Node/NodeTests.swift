@@ -47,9 +47,9 @@ import Testing
         for _ in 0..<2 {
             box.node.handle(.messageReceived(from: Sample.address(9), bytes: message([], cluster: 8)), now: .zero, into: &effects)
         }
-        #expect(effects.news == [.strangerHeard(Sample.address(9))])
+        #expect(effects.notifications == [.foreignNodeSeen(Sample.address(9))])
         effects.drain { _ in }
-        #expect(effects.news == [])
+        #expect(effects.notifications == [])
     }
 
     // MARK: The store

@@ -231,7 +231,7 @@ struct PeerMessages {
         case 0: .equal
         case 1: .refusal(.init(reason: choices.one(in: 2) ? .busy : .storeFailed, retryAfter: .milliseconds(Int64(choices.below(256)))))
         case 2: .state(state())
-        case 3: .request(request())
+        case 3: request()
         case 4, 5: .chunk(chunk())
         case 6: .empties((0..<choices.below(4)).map { _ in EmptyVersions(actor: actor(), versions: versions()) })
         case 7: .end(remaining: wants(), news: choices.one(in: 2) ? state() : nil)
@@ -269,16 +269,16 @@ struct PeerMessages {
         }
     }
 
-    private mutating func request() -> ReadRequest {
-        var request = ReadRequest(wants: wants(), byteLimit: Int(clamping: choices.counter()))
+    private mutating func request() -> SyncFrame {
+        let request = ReadRequest(wants: wants(), byteLimit: Int(clamping: choices.counter()))
         if choices.one(in: 4) {
             var question = AuditQuestion(table: "t", shape: choices.counter())
             question.ranges = (0..<choices.below(3)).map { _ in
                 AuditRange(
                     after: choices.text(upTo: 4), through: choices.one(in: 2) ? choices.text(upTo: 4) : nil, digest: choices.counter())
             }
-            request.audit = .examine(question)
+            return .examine(question)
         }
-        return request
+        return .request(request)
     }
 }

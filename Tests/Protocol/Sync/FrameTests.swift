@@ -135,7 +135,7 @@ import Testing
                 news: SyncFrame.StateFrame(
                     fingerprint: Fingerprint(high: 5, low: 6), isLast: true,
                     state: PeerState(actors: [ActorState(actor: Sample.actor(3), head: 8)]))),
-            .request(ReadRequest(audit: .examine(question))),
+            .examine(question),
             .rows(answer),
             .greeting(.init(actor: Sample.actor(4), fingerprint: fingerprint, buckets: [2], sample: .coarse(of: ledger))),
             .sample(.fine(of: ledger), actors: 300),
@@ -191,8 +191,8 @@ import Testing
             var earlier: Int?
             if case .greeting(let greeting) = frame, greeting.sample != nil { earlier = bytes.count - 9 }
             if case .end(let remaining, _) = frame { earlier = try Self.body(.end(remaining: remaining)).count - 1 }
-            if case .request(let request) = frame, request.audit != nil {
-                earlier = try Self.body(.request(ReadRequest(wants: [], byteLimit: request.byteLimit))).count
+            if case .examine = frame {
+                earlier = try Self.body(.request(ReadRequest(wants: [], byteLimit: AuditTask.answerBytes))).count
             }
             for length in 0..<bytes.count where length != earlier {
                 #expect(throws: MalformedInput.self) { try SyncFrame.read(from: ByteReader(bytes[..<length])) }

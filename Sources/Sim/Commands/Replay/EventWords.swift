@@ -2,18 +2,18 @@ import PatinaProtocol
 
 /// Events and effects in one line each, for people: bytes are a number of them and a short digest, so that two that differ look different.
 enum EventWords {
-    private static func of(_ errand: Errand) -> String {
-        switch errand {
+    private static func of(_ command: NodeCommand) -> String {
+        switch command {
         case .audit: "an audit is wanted"
         case .move(let address): "the node's address is \(address) now"
-        case .condition(let bytes): "the node is told how it is: \(of(bytes))"
-        case .askForLags: "the lags of other members are wanted"
-        case .passOnConditions: "news of conditions is due"
+        case .reportHealth(let bytes): "the node is told how it is: \(of(bytes))"
+        case .requestLags: "the lags of other members are wanted"
+        case .gossipHealth: "news of conditions is due"
         }
     }
 
     static func of(_ event: Event) -> String {
-        if let errand = event.errand { return of(errand) }
+        if let command = event.encodedCommand { return of(command) }
         return switch event {
         case .started: "started"
         case .datagramReceived(let sender, let bytes): "datagram of \(of(bytes)) from \(sender)"
@@ -40,7 +40,7 @@ enum EventWords {
         case .writeSession(let session, let bytes): "write \(of(bytes)) to \(of(session))"
         case .finishSession(let session): "finish \(of(session))"
         case .resetSession(let session): "reset \(of(session))"
-        case .store(let operation, let token): "store operation \(token.number): \(of(operation))"
+        case .store(let operation, let token): "store operation \(token.number): \(of(StoreTask(operation)))"
         case .showMembers(let changes): "show \(changes.rows.count) members to queries, and forget \(changes.forgotten.count)"
         case .schedule(let timer, let instant): "schedule \(of(timer)) at \(instant)"
         case .notify(let notice): "notify \(notice)"
@@ -57,10 +57,11 @@ enum EventWords {
         }
     }
 
-    private static func of(_ operation: StoreOperation) -> String {
-        switch operation {
+    private static func of(_ task: StoreTask) -> String {
+        switch task {
         case .apply(let chunks, let empties): "apply \(of(chunks)), \(of(empties))"
-        case .read(let request) where request.copy != nil: "a step of a copy of the database"
+        case .audit: "an audit step"
+        case .snapshot: "a snapshot transfer step"
         case .read(let request): "read \(of(request.wants)), at most \(request.byteLimit) bytes"
         case .saveMembers(let members): "save \(members.count) members"
         }

@@ -109,11 +109,13 @@ extension SessionItem {
     }
 }
 
-extension StoreOperation {
+extension StoreTask {
     fileprivate var words: String {
         switch self {
         case .apply(let chunks, let empties): "applying \(chunks.count) chunks and \(empties.count) empty ranges"
-        case .read(let request): request.copy == nil ? "reading for \(request.wants.count) wants" : "a step of a copy of the database"
+        case .read(let request): "reading for \(request.wants.count) wants"
+        case .audit: "an audit step"
+        case .snapshot: "a snapshot transfer step"
         case .saveMembers(let members): "saving \(members.count) members"
         }
     }

@@ -55,8 +55,9 @@ struct StepWords {
             "node:\(node) heard from node:\(simulation.sessions[arrival.session].ends[arrival.direction].host) in a sync session"
         case .storeFinishes(_, _, .apply(let chunks, _), _):
             "node:\(node) merged \(chunks.isEmpty ? "word that some versions are empty" : versions(of: chunks))"
-        case .storeFinishes(_, _, .read(let request), _):
-            "node:\(node) read its store for \(request.audit != nil ? "an audit" : request.copy != nil ? "a copy" : "a peer that syncs")"
+        case .storeFinishes(_, _, .read, _): "node:\(node) read its store for a peer that syncs"
+        case .storeFinishes(_, _, .audit, _): "node:\(node) read its store for an audit"
+        case .storeFinishes(_, _, .snapshot, _): "node:\(node) read its store for a snapshot transfer"
         default: simulation.line(happening).replacing("node \(node)", with: "node:\(node)")
         }
     }

@@ -45,13 +45,13 @@ final class LightStore {
     }
 
     /// - Parameter wall: the machine's clock, in nanoseconds since 1970.
-    func perform(_ operation: StoreOperation, wall: Int64) -> StoreResult {
-        switch operation {
+    func perform(_ task: StoreTask, wall: Int64) -> StoreReply {
+        switch task {
         case .apply(let chunks, let empties): return apply(chunks, empties, wall: wall)
-        case .read(let request):
-            // An audit of its own finds no table, and a peer's gets the answer of a build that knows no audits.
-            if case .survey? = request.audit { return .audited(.survey(nil)) }
-            return read(request)
+        case .read(let request): return read(request)
+        // Its own audit finds no table. A peer's audit gets the answer of a release without audits.
+        case .audit(.survey): return .audit(.survey(nil))
+        case .audit, .snapshot: return .unsupported
         case .saveMembers(let list):
             members = list.sorted { $0.actor < $1.actor }
             return .savedMembers
@@ -60,7 +60,7 @@ final class LightStore {
 
     // MARK: Taking
 
-    private func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], wall: Int64) -> StoreResult {
+    private func apply(_ chunks: [Chunk], _ empties: [EmptyVersions], wall: Int64) -> StoreReply {
         var changes: [LedgerChange] = []
         changes.reserveCapacity(chunks.count)
         for chunk in chunks {
@@ -100,7 +100,7 @@ final class LightStore {
 
     // MARK: Serving
 
-    private func read(_ request: ReadRequest) -> StoreResult {
+    private func read(_ request: ReadRequest) -> StoreReply {
         var chunks: [Chunk] = []
         var bytes = 0
         for (index, want) in request.wants.enumerated() {

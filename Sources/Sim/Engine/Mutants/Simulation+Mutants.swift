@@ -9,14 +9,12 @@ extension Simulation {
 
     // MARK: The store
 
-    /// What the store is asked in place of `operation`; nil when it is not asked at all.
-    func mutated(_ operation: StoreOperation, by mutant: Mutant) -> StoreOperation? {
-        if case .read(let request) = operation, let task = request.audit {
-            return mutated(task, by: mutant).map { .read(ReadRequest(audit: $0)) }
-        }
-        guard case .apply(let chunks, let empties) = operation else { return operation }
+    /// What the store is asked in place of `task`; nil when it is not asked at all.
+    func mutated(_ task: StoreTask, by mutant: Mutant) -> StoreTask? {
+        if case .audit(let step) = task { return mutated(step, by: mutant).map { .audit($0) } }
+        guard case .apply(let chunks, let empties) = task else { return task }
         switch mutant {
-        case .seenBeforeApplied: return !chunks.isEmpty && errs(oneIn: 8) ? nil : operation
+        case .seenBeforeApplied: return !chunks.isEmpty && errs(oneIn: 8) ? nil : task
         case .tombstoneDropped, .cellDropped, .arrivalWins, .causalLengthIgnored, .chunkBoundary:
             return .apply(chunks: chunks.map { mutated($0, by: mutant) }, empties: empties)
         case .partialVersionShown:
@@ -29,14 +27,14 @@ extension Simulation {
                     else { return chunk }
                     return Chunk(id: whole, timestamp: chunk.timestamp, body: chunk.body)
                 }, empties: empties)
-        default: return operation
+        default: return task
         }
     }
 
     /// The answer to an operation that was not carried out.
-    func pretended(_ operation: StoreOperation) -> StoreResult {
-        if case .read = operation { return .audited(.repaired(nil)) }
-        guard case .apply(let chunks, _) = operation else { return .savedMembers }
+    func pretended(_ task: StoreTask) -> StoreReply {
+        if case .audit = task { return .audit(.repaired(nil)) }
+        guard case .apply(let chunks, _) = task else { return .savedMembers }
         return .applied(
             changes: chunks.map { chunk in
                 chunk.id.isComplete
@@ -44,10 +42,10 @@ extension Simulation {
             }, refused: [])
     }
 
-    /// What the node is told in place of `result`; nil when it is told nothing.
-    func mutated(_ result: StoreResult, at host: Host, by mutant: Mutant) -> StoreResult? {
-        if let audit = result.audit { return .audited(mutated(audit, by: mutant)) }
-        switch (mutant, result) {
+    /// What the node is told in place of `reply`; nil when it is told nothing.
+    func mutated(_ reply: StoreReply, at host: Host, by mutant: Mutant) -> StoreReply? {
+        if case .audit(let audit) = reply { return .audit(mutated(audit, by: mutant)) }
+        switch (mutant, reply) {
         case (.gapForgotten, .applied(let changes, let refused)):
             return .applied(changes: changes.map { widened($0, down: true) }, refused: refused)
         case (.versionFromNowhere, .applied(let changes, let refused)):
@@ -59,9 +57,9 @@ extension Simulation {
             return .read(chunks: chunks.filter { !isLastOfSeveral($0) }, empties: empties, remaining: remaining)
         case (.foreignHand, .applied):
             if errs(oneIn: 128) { ForeignHand.deleteRow(at: host.storeName) }
-            return result
-        case (.answerLost, .applied): return errs(oneIn: 32) ? nil : result
-        default: return result
+            return reply
+        case (.answerLost, .applied): return errs(oneIn: 32) ? nil : reply
+        default: return reply
         }
     }
 

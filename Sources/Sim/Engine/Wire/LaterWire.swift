@@ -147,4 +147,10 @@ struct LaterWire {
 
     /// A chunk whose rows carry a field that nobody knows.
     static func grown(_ chunk: Chunk) -> Chunk { Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField) }
+
+    /// Grows the chunks that a store read for a peer.
+    static func grown(input: NodeInput) -> NodeInput {
+        guard case .storeReplied(let token, .read(let chunks, let empties, let remaining)) = input else { return input }
+        return .storeReplied(token, .read(chunks: chunks.map { grown($0) }, empties: empties, remaining: remaining))
+    }
 }

@@ -79,8 +79,6 @@ extension Simulation {
         case (.earlier, .datagramReceived(let from, let bytes)): return .datagramReceived(from: from, bytes: EarlierWire.shrunk(bytes))
         case (.earlier, .messageReceived(let from, let bytes)): return .messageReceived(from: from, bytes: EarlierWire.shrunk(bytes))
         case (.laterMinor, .transactionCommitted(let chunks)): return .transactionCommitted(chunks.map(LaterWire.grown))
-        case (.laterMinor, .stored(let token, .read(let chunks, let empties, let remaining))):
-            return .stored(token, .read(chunks: chunks.map(LaterWire.grown), empties: empties, remaining: remaining))
         case (.otherMajor, .datagramReceived(let from, let bytes)): return .datagramReceived(from: from, bytes: Self.relabelled(bytes))
         case (.otherMajor, .messageReceived(let from, let bytes)): return .messageReceived(from: from, bytes: Self.relabelled(bytes))
         case (.otherMajor, .sessionReceived(let id, let bytes)):

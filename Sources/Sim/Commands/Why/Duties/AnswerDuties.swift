@@ -9,20 +9,21 @@ struct AnswerDuties {
         let token: StoreToken
     }
 
-    private var asked: [Question: ReadRequest] = [:]
+    private var asked: [Question: StoreTask] = [:]
 
     mutating func lapse(in crossings: Crossings) -> String? {
-        for case (let host, .store(.read(let request), let token)) in crossings.effects where request.copy == nil {
-            asked[Question(life: Life(host), token: token)] = request
+        for case (let host, .store(let operation, let token)) in crossings.effects {
+            let task = StoreTask(operation)
+            if task.kind == .read || task.kind == .audit { asked[Question(life: Life(host), token: token)] = task }
         }
         for case (let host, .stored(let token, let result)) in crossings.events {
-            guard let request = asked.removeValue(forKey: Question(life: Life(host), token: token)),
-                case .read(_, let empties, _) = result, request.audit != nil || !empties.isEmpty
-            else { continue }
-            let words = host.look { reader in
-                let rows = StoredRows(reader: reader)
-                guard let task = request.audit else { return rows.lapse(inEmpties: empties) }
-                return result.audit.flatMap { rows.lapse(in: $0, to: task) }
+            guard let task = asked.removeValue(forKey: Question(life: Life(host), token: token)) else { continue }
+            let words: String?
+            switch (task, StoreReply(result, answering: task.kind)) {
+            case (.audit(let step), .audit(let outcome)): words = host.look { StoredRows(reader: $0).lapse(in: outcome, to: step) }
+            case (_, .read(_, let empties, _)) where !empties.isEmpty:
+                words = host.look { StoredRows(reader: $0).lapse(inEmpties: empties) }
+            default: continue
             }
             if let words { return "the store of node:\(host.index) \(words)" }
         }
@@ -88,11 +89,11 @@ private struct StoredRows {
     // MARK: Reading
 
     private func slice(after place: AuditPlace) -> AuditSurvey? {
-        if case .survey(let slice)? = reader.read(ReadRequest(audit: .survey(after: place))).audit { slice } else { nil }
+        if case .audit(.survey(let slice)) = reader.execute(.audit(.survey(after: place))) { slice } else { nil }
     }
 
     private func examine(_ question: AuditQuestion) -> AuditAnswer? {
-        if case .answer(let answer)? = reader.read(ReadRequest(audit: .examine(question))).audit { answer } else { nil }
+        if case .audit(.answer(let answer)) = reader.execute(.audit(.examine(question))) { answer } else { nil }
     }
 
     private func list(_ ranges: [AuditRange], of table: String, _ shape: UInt64) -> AuditAnswer? {

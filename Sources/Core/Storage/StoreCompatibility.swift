@@ -1,0 +1,99 @@
+// Conversions between the store's package types and its public enums.
+//
+// The public enums are frozen, because programs with their own engine switch over them exhaustively. Such a program passes operations
+// and results between node and store without inspecting them, so newer cases travel inside existing ones, as values that would otherwise
+// be meaningless. Event logs store the same encoding. No other file knows it.
+
+extension StoreTask {
+    package init(_ operation: StoreOperation) {
+        switch operation {
+        case .apply(let chunks, let empties): self = .apply(chunks: chunks, empties: empties)
+        case .read(let request): self = request.enclosed?.task ?? .read(request)
+        case .saveMembers(let members): self = .saveMembers(members)
+        }
+    }
+}
+
+extension StoreOperation {
+    /// Audit and snapshot tasks are enclosed in a read of no versions.
+    package init(_ task: StoreTask) {
+        switch task {
+        case .apply(let chunks, let empties): self = .apply(chunks: chunks, empties: empties)
+        case .read(let request): self = .read(request)
+        case .saveMembers(let members): self = .saveMembers(members)
+        case .audit, .snapshot:
+            var request = ReadRequest(wants: [], byteLimit: task.kind == .audit ? AuditTask.answerBytes : 0)
+            request.enclosed = .task(task)
+            self = .read(request)
+        }
+    }
+}
+
+/// A task inside a `ReadRequest`. Boxed, so that it adds one word to each `Effect`.
+indirect enum EnclosedTask: Hashable, Sendable {
+    case task(StoreTask)
+
+    var task: StoreTask {
+        switch self {
+        case .task(let task): task
+        }
+    }
+}
+
+extension StoreResult {
+    /// Audit and snapshot results are serialised into the body of one chunk of the all-zero actor.
+    package init(_ reply: StoreReply) {
+        switch reply {
+        case .applied(let changes, let refused): self = .applied(changes: changes, refused: refused)
+        case .read(let chunks, let empties, let remaining): self = .read(chunks: chunks, empties: empties, remaining: remaining)
+        case .savedMembers: self = .savedMembers
+        case .audit(let result): self.init { $0.write(result) }
+        case .snapshot(let result): self.init { $0.write(copyResult: result) }
+        case .unsupported: self = .read(chunks: [], empties: [], remaining: [])
+        case .failed(let reason): self = .failed(reason: reason)
+        }
+    }
+
+    private init(enclosing write: (inout ByteWriter) -> Void) {
+        guard let id = ChunkID(actor: placeholderActor, version: 1, sequences: 0...0, lastSequence: 0) else {
+            preconditionFailure("the placeholder chunk ID must be valid")
+        }
+        var writer = ByteWriter()
+        write(&writer)
+        self = .read(chunks: [Chunk(id: id, timestamp: HybridTimestamp(ntp64: 0), body: writer.bytes)], empties: [], remaining: [])
+    }
+}
+
+extension StoreReply {
+    /// - Parameter kind: the kind of task that `result` answers, which the encoding does not record.
+    package init(_ result: StoreResult, answering kind: StoreTask.Kind) {
+        switch result {
+        case .applied(let changes, let refused): self = .applied(changes: changes, refused: refused)
+        case .read(let chunks, _, _) where kind == .audit || kind == .snapshot:
+            var reader = chunks.first.flatMap { $0.id.actor == placeholderActor ? ByteReader($0.body) : nil }
+            if kind == .audit {
+                self = (try? reader?.readAuditResult()).map { .audit($0) } ?? .unsupported
+            } else {
+                self = (try? reader?.readCopyResult()).map { .snapshot($0) } ?? .unsupported
+            }
+        case .read(let chunks, let empties, let remaining): self = .read(chunks: chunks, empties: empties, remaining: remaining)
+        case .savedMembers: self = .savedMembers
+        case .failed(let reason): self = .failed(reason: reason)
+        }
+    }
+}
+
+extension StoreUpdate {
+    /// Stands for `mayAcceptRefused`. No actor has a version 0.
+    private static var marker: LedgerChange { .completed(placeholderActor, versions: 0...0) }
+
+    package init(encoded: [LedgerChange]) {
+        let changes = encoded.filter { $0 != Self.marker }
+        self.init(changes: changes, mayAcceptRefused: changes.count < encoded.count)
+    }
+
+    /// The payload of `Event.storeChanged`.
+    package var encoded: [LedgerChange] { mayAcceptRefused ? changes + [Self.marker] : changes }
+}
+
+private var placeholderActor: ActorID { ActorID(high: 0, low: 0) }

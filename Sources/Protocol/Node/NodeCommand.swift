@@ -1,0 +1,22 @@
+/// A request from the engine to its node that the frozen public `Event` and `Command` have no case for. This type can gain cases.
+package enum NodeCommand: Hashable, Sendable {
+    /// Compares all rows with those of other members now. `NodeStatus.audit` shows the outcome.
+    case audit
+    /// Announces the node's new address and rejoins from there.
+    case move(to: Address)
+    /// Updates the node's own health report; see `report(_:lags:)`. It is encoded so that an event log has exactly what the node was given.
+    case reportHealth([UInt8])
+    /// Asks the other members for their replication lag, unless that was done a moment ago.
+    case requestLags
+    /// Gossips the health reports that are queued. The node schedules this itself, as `Timer.healthGossipDue`.
+    case gossipHealth
+}
+
+/// Everything that the simulator and the runtime give to a node. `Event` is its frozen public form.
+package enum NodeInput: Hashable, Sendable {
+    case event(Event)
+    case command(NodeCommand)
+    /// The store finished the task that has this token.
+    case storeReplied(StoreToken, StoreReply)
+    case storeUpdated(StoreUpdate)
+}

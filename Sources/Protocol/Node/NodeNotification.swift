@@ -1,0 +1,52 @@
+/// Something that a node reports to its engine besides its effects. Unlike the frozen public `Effect`, this type can gain cases.
+///
+/// Notifications follow deterministically from the node's inputs, and are not written to event logs.
+package enum NodeNotification: Hashable, Sendable {
+    /// The node has every version that its peers knew at some moment since it started. Reported once.
+    case caughtUp
+    /// A message of another cluster arrived, from a different address than the previous one.
+    case foreignNodeSeen(Address)
+    /// An audit found a difference or finished a pass.
+    indirect case audited(AuditStatus)
+    /// `Node.absentVersions` changed.
+    case absentVersionsChanged
+    /// Another node has this node's actor ID. The engine must have the store take this step, and retry until it succeeds.
+    indirect case resolveClone(Parting)
+    /// A snapshot transfer started, progressed or ended.
+    indirect case snapshot(CopyNews)
+}
+
+/// What the node reported last, so that it reports nothing twice.
+struct NotificationState {
+    var isLevel = false
+    var audit: (findings: UInt64, passes: UInt64) = (0, 0)
+    var absentRevision = 0
+    var partings = Partings()
+}
+
+extension Node {
+    /// Reports what the last input changed.
+    mutating func appendNotifications(into effects: inout Effects) {
+        if notified.absentRevision != sync.absent.revision {
+            notified.absentRevision = sync.absent.revision
+            effects.append(notification: .absentVersionsChanged)
+        }
+        if !notified.isLevel, isLevel {
+            notified.isLevel = true
+            effects.append(notification: .caughtUp)
+        }
+        if membership.contests > 0 || !membership.copies.isEmpty { appendCloneResolutions(into: &effects) }
+        if notified.audit != (sync.audit.status.findings, sync.audit.status.passes) {
+            notified.audit = (sync.audit.status.findings, sync.audit.status.passes)
+            effects.append(notification: .audited(sync.audit.status))
+        }
+    }
+
+    private mutating func appendCloneResolutions(into effects: inout Effects) {
+        if let twin = membership.twin, let life = configuration.attributes.life {
+            let own = MemberRecord(actor: configuration.actor, address: configuration.address, generation: configuration.generation)
+            if let parting = notified.partings.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(parting)) }
+        }
+        for parting in notified.partings.hear(of: membership.copies) { effects.append(notification: .resolveClone(parting)) }
+    }
+}

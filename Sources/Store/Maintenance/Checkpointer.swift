@@ -190,12 +190,9 @@ extension Connection {
         return Int64(clamping: room.f_bavail) * Int64(clamping: room.f_frsize) >= Int64(index.pages) * index.pageBytes - bytes
     }
 
-    /// Closing the connection does not move the log into the database.
-    func leaveLog() { _ = patina_sqlite3_db_config_flag(handle, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1) }
-
     private func checkpoint() throws(StoreError) -> Checkpointer.Outcome {
         var (log, moved): (Int32, Int32) = (-1, -1)
-        let code = joiningMoves { sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &log, &moved) }
+        let code = sqlite3_wal_checkpoint_v2(handle, nil, SQLITE_CHECKPOINT_PASSIVE, &log, &moved)
         guard code == SQLITE_OK || code & 0xFF == SQLITE_BUSY else { throw error(code, sql: nil) }
         guard log > 0 else { return .empty }
         return Checkpointer.Outcome(logPages: Int(log), waitingPages: Int(log - max(0, moved)))

@@ -114,7 +114,7 @@ public struct Node {
         case .deadlinePassed(.node(.confirmation)): confirmations.timePassed(now: now, into: &effects)
         case .deadlinePassed(.node(let timer)): passed(timer, now: now, into: &effects)
         case .transactionCommitted(let chunks): committed(chunks, now: now)
-        case .stored(let token, let result): 
+        case .stored(let token, let result):
             storeReplied(token, StoreReply(result, answering: operations.kind(of: token)), now: now, into: &effects)
         case .storeChanged(let changes): storeUpdated(StoreUpdate(encoded: changes), now: now, into: &effects)
         case .commanded(.leave):

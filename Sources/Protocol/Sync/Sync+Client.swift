@@ -78,7 +78,8 @@ extension Sync {
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
-            (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows), (.comparing, _),
+            (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows),
+            (.comparing, _),
             (_, .sample), (_, .sketch), (_, .wider), (_, .copy), (.copying, _):
             throw MalformedInput("a frame that is out of place")
         }

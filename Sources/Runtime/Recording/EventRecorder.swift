@@ -124,7 +124,8 @@ final class EventRecorder: Sendable {
             }
             if let reason = file.write(piece) {
                 state.withLock { $0.isOver = true }
-                logger.error("recording stopped: the event log cannot be written", metadata: ["file": "\(file.path)", "reason": "\(reason)"])
+                logger.error(
+                    "recording stopped: the event log cannot be written", metadata: ["file": "\(file.path)", "reason": "\(reason)"])
                 return
             }
             bytes += piece.count

@@ -2,13 +2,13 @@ import CSQLite
 import PatinaCore
 import PatinaJSON
 
-/// The functions that users of Corrosion know, for the connection that writes and for those that read.
+/// Defines the SQL functions of Corrosion and cr-sqlite that applications call, on both the writer and reader connections.
 enum QueryFunctions {
     static func install(on connection: Connection) throws(StoreError) {
         let context = Unmanaged.passUnretained(connection).toOpaque()
         try add("crsql_site_id", 0, SQLITE_UTF8, context, to: connection) { call, _, _ in
             Connection.answer(call) { (connection) throws(StoreError) in
-                let own = try connection.statement(SelectedTable.ownActor)
+                let own = try connection.statement(SiteTable.ownActor)
                 defer { own.reset() }
                 return try own.step() ? own.value(0) : .null
             }

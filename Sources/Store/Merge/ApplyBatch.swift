@@ -59,7 +59,10 @@ struct ApplyBatch {
         } catch {
             switch error {
             case .store(let error): throw error
-            case .refused(let reason), .unknown(let reason), .constraint(let reason, _), .deferred(let reason, _):
+            case .unknown(let reason):
+                outcome = .constraintFailed
+                throw .statementRefused(message: reason.description, sql: "")
+            case .refused(let reason), .constraint(let reason, _), .deferred(let reason, _):
                 // Rows were written: from the start again, with savepoints and one by one.
                 outcome = .constraintFailed
                 throw .statementRefused(message: reason, sql: "")
@@ -104,7 +107,8 @@ struct ApplyBatch {
             try merge(chunk)
         } catch {
             switch error {
-            case .refused(let reason), .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
+            case .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason.description))
+            case .refused(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason))
             case .deferred(let reason, let cause): refused.append(RefusedChunk(id: chunk.id, reason: reason, cause: cause))
             case .constraint(let reason, let cause):
                 guard usesSavepoints else {
@@ -202,7 +206,7 @@ struct ApplyBatch {
         guard received.contains(0...id.lastSequence) else {
             let isSeparate = claimed == nil && PieceRows(changeset, of: id, replica.catalog) != nil
             replica.separatePieces.note(id, site: site, replica.catalog, isSeparate: isSeparate)
-            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : "cells that the peer has dropped")
+            try hold(chunk, claimed, site, waitsFor: claimed == nil ? nil : .schemaMismatch("cells that the peer has dropped"))
             return
         }
         try finish(&assembled, chunk, site, hadPartial: partial != nil)
@@ -282,7 +286,8 @@ struct ApplyBatch {
     }
 
     /// Keeps a chunk until the rest of its version, or the schema for it, is there.
-    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: String?) throws(MergeFailure) {
+    private mutating func hold(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?) throws(MergeFailure)
+    {
         try backlog.countWaiting(chunk, site: site, reason: reason)
         if reason == nil { try backlog.checkRoom(for: chunk, site: site) }
         backlog.buffered.bytes += chunk.body.count

@@ -257,7 +257,8 @@ public final class Store: TransactionOwner {
                 // What is served is what the database knows.
                 try writePostponedRanges()
                 return try VersionReader(clocks: clocks, limits: options.limits).read(request)
-            case .audit(.repair(let table, let present, let row)): return .audit(try repair(table, present: present, row))
+            case .audit(.repair(let table, let present, let row)): 
+                return .audit(try RowRepairer(replica: replica).repair(table, present: present, row, self))
             case .audit(let step):
                 try writePostponedRanges()
                 return .audit(try VersionReader(clocks: clocks, limits: options.limits).audit(step))

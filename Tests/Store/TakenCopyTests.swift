@@ -301,16 +301,15 @@ import Testing
         guard case .facts(let facts) = source.perform(.estimate(wants)) else { throw StoreError.closed }
         #expect(facts.wantedCells == 900 && facts.allCells == 900 && facts.databaseBytes > 900_000)
         var (offset, steps, isWhole): (UInt64, Int, Bool) = (0, 0, false)
-        var pauses = 0
         while !isWhole {
-            guard case .made(let count, let isLast, false) = source.perform(.make(isFirst: steps == 0), between: { pauses += 1 }),
+            guard case .made(let count, let isLast, false) = source.perform(.make(isFirst: steps == 0)),
                 case .piece(let bytes) = source.perform(.read(offset: offset, count: Int(count - offset)))
             else { throw StoreError.closed }
             #expect(taker.ask(.write(offset: offset, bytes)) == .done)
             try giver.run("DELETE FROM t WHERE id = \(900 - steps)")
             (offset, steps, isWhole) = (count, steps + 1, isLast)
         }
-        #expect(steps > 4 && pauses >= 900)
+        #expect(steps > 4)
         #expect(try folder.names() == names)
         _ = reader.read(ReadRequest(wants: [.versions(taker.actor, 1...1)], byteLimit: .max))
         let before = try reader.prepare(Statement("SELECT id FROM t"))

@@ -29,7 +29,7 @@ extension Node {
     /// True when this node has, or has had since it started, everything that its peers knew at some moment since then, written and to be
     /// read.
     public var isLevel: Bool {
-        if desk.isLevel { return true }
+        if notified.isLevel { return true }
         return !sync.keepsBack && !intake.hasGroups && !sync.taker.excludesVersions
             && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
             && sync.levelPeers.suffice(among: membership.members, ledger, hasDifferences: !sync.book.differences.isEmpty)

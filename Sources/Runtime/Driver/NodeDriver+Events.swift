@@ -10,7 +10,7 @@ extension NodeDriver {
             transactionCommitted(Array(pieces))
             rest = rest.dropFirst(pieces.count)
             if rest.isEmpty, id.version < rows.versions.upperBound {
-                storeChanged([.completed(id.actor, versions: (id.version + 1)...rows.versions.upperBound)])
+                storeUpdated(StoreUpdate(changes: [.completed(id.actor, versions: (id.version + 1)...rows.versions.upperBound)]))
             }
         }
     }

@@ -54,7 +54,7 @@ extension NodeDriver {
                 }
             }
         }
-        if !changes.isEmpty { storeChanged(changes) }
+        if !changes.isEmpty { storeUpdated(StoreUpdate(changes: changes)) }
     }
 
     private func renewNode(network: UInt16, ledger: VersionLedger) {

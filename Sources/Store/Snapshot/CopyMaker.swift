@@ -45,9 +45,7 @@ final class CopyMaker {
     }
 
     /// Writes at least one block. True when it was the last.
-    ///
-    /// - Parameter between: is called before each record.
-    func step(_ between: () -> Void) throws(StoreError) -> Bool {
+    func step() throws(StoreError) -> Bool {
         while let part = parts.first {
             let statement = if let open = self.statement { open } else { try clocks.connection.prepareUncached(part.sql) }
             self.statement = statement
@@ -57,7 +55,6 @@ final class CopyMaker {
             if let index = part.table { appendVarint(UInt64(index), to: &block) }
             let start = block.count
             while block.count < blockBytes {
-                between()
                 guard try statement.step() else {
                     if let table, part.kind == .tombstones { try appendUnfoldedTombstones(of: table) }
                     self.statement = nil

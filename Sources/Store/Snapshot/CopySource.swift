@@ -26,18 +26,16 @@ package final class CopySource {
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.
-    ///
-    /// - Parameter between: is called for each row of a copy that is made.
-    package func perform(_ task: CopyTask, between: () -> Void = {}) -> CopyResult { perform(task, writer: nil, between: between) }
+    package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
 
     /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
-    func perform(_ task: CopyTask, writer: ClockTables?, between: () -> Void = {}) -> CopyResult {
+    func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
         do throws(StoreError) {
             switch task {
             case .estimate(let wants):
                 return .facts(try inSnapshot(writer) { (clocks) throws(StoreError) in try facts(about: wants, clocks) })
             case .make(let isFirst):
-                do throws(StoreError) { return try make(isFirst: isFirst, writer, between) } catch {
+                do throws(StoreError) { return try make(isFirst: isFirst, writer) } catch {
                     drop()
                     throw error
                 }
@@ -55,7 +53,7 @@ package final class CopySource {
         }
     }
 
-    private func make(isFirst: Bool, _ writer: ClockTables?, _ between: () -> Void) throws(StoreError) -> CopyResult {
+    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
         if isFirst {
             drop()
             let spool = CopySpool(beside: location, memory: CopyTask.bytesInStep)
@@ -63,7 +61,7 @@ package final class CopySource {
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
                     let maker = try CopyMaker(clocks, into: spool, blockBytes: scale.copyBlockBytes)
-                    while try !maker.step(between) {}
+                    while try !maker.step() {}
                 }
                 return .made(bytes: spool.bytes.count, isWhole: true)
             }
@@ -73,7 +71,7 @@ package final class CopySource {
                 throw error
             }
         }
-        guard let spool, let isWhole = try making?.maker.step(between) else { throw .noCopy("no copy is being made") }
+        guard let spool, let isWhole = try making?.maker.step() else { throw .noCopy("no copy is being made") }
         if isWhole { endMaking() }
         return .made(bytes: spool.bytes.count, isWhole: isWhole, isUrgent: heldLogBytes > longLog)
     }

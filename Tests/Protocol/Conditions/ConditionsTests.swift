@@ -37,7 +37,7 @@ private final class TellingCluster {
         for _ in 0..<times {
             for number in cluster.members.indices where cluster.members[number].isUp {
                 let lag = ArrivalLag(.region("ams"), median: .milliseconds(number), percentile99: .seconds(1))
-                cluster.handle(Event(.report(conditions[number], lags: [lag])), at: number)
+                cluster.handle(Event(.command(.report(conditions[number], lags: [lag]))), at: number)
             }
             cluster.run(for: .seconds(3))
         }
@@ -136,7 +136,7 @@ private final class TellingCluster {
     func mixed() {
         let net = TellingCluster(8, former: [0, 1, 5])
         #expect(net.agrees(withinBeats: 6))
-        net.cluster.handle(Event(.askForLags), at: 2)
+        net.cluster.handle(Event(.command(.requestLags)), at: 2)
         #expect(net.sent.allSatisfy { ![0, 1, 5].contains($0.from) && ![0, 1, 5].map(Sample.address).contains($0.to) })
         #expect(net.known(at: 2, of: 0) == nil && net.known(at: 0, of: 2) == nil)
     }
@@ -148,7 +148,7 @@ private final class TellingCluster {
         #expect(net.known(at: 0, of: 3)?.lags == [])
         net.sent = []
         for _ in 0..<3 {
-            net.cluster.handle(Event(.askForLags), at: 0)
+            net.cluster.handle(Event(.command(.requestLags)), at: 0)
             net.cluster.run(for: .milliseconds(100))
         }
         #expect(net.sent.count == 6)

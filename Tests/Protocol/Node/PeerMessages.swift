@@ -173,8 +173,8 @@ struct PeerMessages {
         }
         let body: ConditionMessage.Body
         switch choices.below(9) {
-        case 0: return Event(.report(condition))
-        case 1: return Event(.askForLags)
+        case 0: return Event(.command(.report(condition)))
+        case 1: return Event(.command(.requestLags))
         case 2: body = .news(items)
         case 3: body = .sums((0..<(1 << choices.below(4))).map { _ in UInt32(truncatingIfNeeded: choices.counter()) })
         case 4:

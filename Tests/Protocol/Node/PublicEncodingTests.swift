@@ -1,9 +1,11 @@
+// Goal: a program with its own engine sees only the frozen public enums, so every package value survives the trip through them.
+// Method: encode each kind of value, decode it, and compare.
+
 import Testing
 
 @testable import PatinaCore
 @testable import PatinaProtocol
 
-/// A program with its own engine sees only the frozen public enums, so every package value must survive the trip through them.
 @Suite struct PublicEncodingTests {
     @Test(
         "public encoding: a task survives as an operation",

@@ -31,11 +31,11 @@ extension Node {
             notified.absentRevision = sync.absent.revision
             effects.append(notification: .absentVersionsChanged)
         }
-        if !notified.isLevel, isLevel {
+        if !notified.isLevel, isCaughtUpNow {
             notified.isLevel = true
             effects.append(notification: .caughtUp)
         }
-        if membership.contests > 0 || !membership.copies.isEmpty { appendCloneResolutions(into: &effects) }
+        if membership.clones.hasEvidence { appendCloneResolutions(into: &effects) }
         if notified.audit != (sync.audit.status.findings, sync.audit.status.passes) {
             notified.audit = (sync.audit.status.findings, sync.audit.status.passes)
             effects.append(notification: .audited(sync.audit.status))

@@ -44,7 +44,7 @@ extension Sync {
             answer(sketch, isLast: isLast, canWiden: canWiden, at: index, ledger: context.ledger, into: &outputs)
         case (.idle, .examine(let question)):
             served[index].state = .examining
-            outputs.append(.examine(answerable(question, ledger: context.ledger), for: served[index].id))
+            outputs.append(.examine(question.answerable(with: context.ledger), for: served[index].id))
         case (.idle, .request(let request)):
             let wants = request.wants.compactMap { sensible($0, ledger: context.ledger) }
             let overflow = Array(wants.dropFirst(limits.syncRequestRanges))
@@ -52,13 +52,13 @@ extension Sync {
             let byteLimit = chaos.point(.answerCut) ? 1 : min(max(request.byteLimit, 1), limits.syncRequestBytes)
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
-        case (_, .copy(let frame)): try giverReceived(frame, at: index, now: now, into: &outputs)
-        case (.reading, .request), (.examining, .request), (.estimating, .request), (.giving, .request), (.reading, .examine),
-            (.examining, .examine), (.estimating, .examine), (.giving, .examine):
+        case (_, .copy(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
+        case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request), (.reading, .examine),
+            (.examining, .examine), (.estimatingSnapshot, .examine), (.sendingSnapshot, .examine):
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
-            (_, .wider), (.estimating, .greeting), (.giving, .greeting), (.opened, .examine), (.comparing, .examine):
+            (_, .wider), (.estimatingSnapshot, .greeting), (.sendingSnapshot, .greeting), (.opened, .examine), (.comparing, .examine):
             throw MalformedInput("a frame that is out of place")
         }
     }

@@ -37,7 +37,7 @@ import Testing
     func copy() {
         var watch = watch()
         let giver = Address(ipv4: 0x7F00_0001, port: 2)
-        watch.hear(.copy(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
+        watch.hear(.snapshot(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
         for second in 1...25 {
             watch.hear(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
         }
@@ -45,7 +45,7 @@ import Testing
         #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("on its way") } == 2)
         watch.hear(CopyTask.install, now: .zero + .seconds(25))
         #expect(watch.copies.progress?.isInstalling == true)
-        watch.hear(.copy(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
+        watch.hear(.snapshot(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
         #expect(watch.copies.progress == nil)
     }
 
@@ -53,9 +53,9 @@ import Testing
         "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
     func copyEnds(isDropped: Bool) {
         var watch = watch()
-        watch.hear(.copy(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
+        watch.hear(.snapshot(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
         #expect(watch.copies.progress?.bytes == 300)
-        if isDropped { watch.hear(CopyTask.dropTaken, now: .zero) } else { watch.hear(.copy(.abandoned(reason: "damaged")), now: .zero) }
+        if isDropped { watch.hear(CopyTask.dropTaken, now: .zero) } else { watch.hear(.snapshot(.abandoned(reason: "damaged")), now: .zero) }
         #expect(watch.copies.progress == nil)
     }
 
@@ -76,7 +76,7 @@ import Testing
     func problems() {
         var watch = watch()
         #expect(watch.symptoms(NodeSight()) == [])
-        watch.hear(.part(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
+        watch.hear(.resolveClone(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
         let problems = watch.symptoms(NodeSight(isAlone: true, expectsOthers: true)).map(\.text)
         #expect(problems.map { $0.prefix(23) } == ["no other member answers", "another process had thi"])
     }

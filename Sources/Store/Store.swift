@@ -257,7 +257,7 @@ public final class Store: TransactionOwner {
                 // What is served is what the database knows.
                 try writePostponedRanges()
                 return try VersionReader(clocks: clocks, limits: options.limits).read(request)
-            case .audit(.repair(let table, let present, let row)): 
+            case .audit(.repair(let table, let present, let row)):
                 return .audit(try RowRepairer(replica: replica).repair(table, present: present, row, self))
             case .audit(let step):
                 try writePostponedRanges()

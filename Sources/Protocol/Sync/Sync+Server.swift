@@ -53,7 +53,8 @@ extension Sync {
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
         case (_, .copy(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
-        case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request), (.reading, .examine),
+        case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request),
+            (.reading, .examine),
             (.examining, .examine), (.estimatingSnapshot, .examine), (.sendingSnapshot, .examine):
             throw MalformedInput("a request before the last one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),

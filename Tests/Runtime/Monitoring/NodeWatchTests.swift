@@ -55,7 +55,11 @@ import Testing
         var watch = watch()
         watch.hear(.snapshot(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
         #expect(watch.copies.progress?.bytes == 300)
-        if isDropped { watch.hear(CopyTask.dropTaken, now: .zero) } else { watch.hear(.snapshot(.abandoned(reason: "damaged")), now: .zero) }
+        if isDropped {
+            watch.hear(CopyTask.dropTaken, now: .zero)
+        } else {
+            watch.hear(.snapshot(.abandoned(reason: "damaged")), now: .zero)
+        }
         #expect(watch.copies.progress == nil)
     }
 

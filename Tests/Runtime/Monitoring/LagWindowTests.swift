@@ -50,7 +50,7 @@ import Testing
             try chunk(1, 0...0, last: 0, at: 90), try chunk(2, 0...4, last: 9, at: 95), try chunk(2, 5...9, last: 9, at: 95),
             try chunk(3, 0...0, last: 9, at: 96), try chunk(4, 0...0, last: 0, at: 200),
         ]
-        let result = StoreResult.applied(
+        let result = StoreReply.applied(
             changes: [.completed(actor, versions: 1...2), .buffered(chunks[3].id), .completed(actor, versions: 4...4)], refused: [])
         #expect(LagWindow.lags(of: chunks, in: result, wall: 100_000_000_000).map(\.lag) == [.seconds(10), .seconds(5)])
         #expect(LagWindow.lags(of: chunks, in: .failed(reason: ""), wall: 0).isEmpty)

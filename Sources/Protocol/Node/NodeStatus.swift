@@ -28,7 +28,7 @@ extension Node {
 
     /// True when this node has, or has had since it started, everything that its peers knew at some moment since then, written and to be
     /// read.
-    public var isLevel: Bool { desk.isLevel || isCaughtUpNow }
+    public var isLevel: Bool { notified.isLevel || isCaughtUpNow }
 
     /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
     @inline(__always)

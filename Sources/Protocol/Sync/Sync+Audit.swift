@@ -12,8 +12,8 @@ extension Sync {
     }
 
     /// The local store has answered an audit task.
-    mutating func audited(_ result: StoreResult, serial: UInt64, now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        guard let action = audit.storeAnswered(result.audit, serial: serial, now: now), let id = audit.session,
+    mutating func audited(_ result: AuditResult?, serial: UInt64, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        guard let action = audit.storeAnswered(result, serial: serial, now: now), let id = audit.session,
             let index = own.firstIndex(where: { $0.id == id })
         else { return }
         own[index].heardAt = now
@@ -35,7 +35,7 @@ extension Sync {
         case .askStore(let task, let serial): outputs.append(.audit(task, serial: serial))
         case .askPeer(let question):
             var writer = ByteWriter()
-            SyncFrame.request(ReadRequest(audit: .examine(question))).write(to: &writer)
+            SyncFrame.examine(question).write(to: &writer)
             write(writer, to: own[index].id, into: &outputs)
         case .finish:
             finish(at: index, restFor: .zero, now: now, into: &outputs)

@@ -42,7 +42,7 @@ enum TextFunctions {
         guard let text = try UnsafeRawBufferPointer.text(of: arguments[0]),
             let ignored = arguments.count > 1 ? try UnsafeRawBufferPointer.text(of: arguments[1]) : none
         else { return }
-        if let refusal = WorkLimit.refusal(of: "unhex", bytes: text.count, times: ignored.count, "characters") {
+        if let refusal = CallCostLimit.refusal(of: "unhex", bytes: text.count, times: ignored.count, "characters") {
             throw .message(refusal)
         }
         var result = SQLBytes(for: call)

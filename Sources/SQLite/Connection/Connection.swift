@@ -41,7 +41,7 @@ import PatinaCore
     package static let guardFunction = "this_table_is_replicated_and_written_only_through_patina"
 
     /// Opens the database with SQLite's own functions. `Connection+Opening.swift` describes the parameters and adds the guards.
-    package init(
+    init(
         unguarded location: StoreLocation, readOnly: Bool, userStatementLimit: Int, coalescesWALWrites: Bool, watchesClock: Bool,
         hasLookaside: Bool
     ) throws(StoreError) {
@@ -167,7 +167,7 @@ import PatinaCore
         userStatements.put(statement, sql)
     }
 
-    package func prepare(_ sql: String, persistent: Bool) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
+    func prepare(_ sql: String, persistent: Bool) throws(StoreError) -> (PreparedStatement?, rest: [UInt8]) {
         var statement: OpaquePointer?
         var rest: [UInt8] = []
         var text = sql

@@ -19,7 +19,7 @@ import PatinaCore
     /// The memory that the idle statement uses. Cached, because measuring it takes microseconds.
     package private(set) lazy var bytes = Int(sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0))
 
-    package init(_ handle: OpaquePointer, _ connection: Connection) {
+    init(_ handle: OpaquePointer, _ connection: Connection) {
         self.handle = handle
         self.connection = connection
     }

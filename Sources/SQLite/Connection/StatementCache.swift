@@ -16,15 +16,15 @@ package struct StatementCache {
         let statement: PreparedStatement
     }
 
-    package let limit: Int
+    let limit: Int
     /// The most recent statement, kept separately because it is the most likely to run again.
     private var newest: (sql: String, statement: PreparedStatement)?
     /// The other statements, oldest first.
     private var statements: [Entry] = []
     /// The total size of the cached statements.
-    package private(set) var bytes = 0
+    private(set) var bytes = 0
 
-    package init(limit: Int) { self.limit = limit }
+    init(limit: Int) { self.limit = limit }
 
     private static func hash(_ sql: String) -> UInt64 {
         sql.utf8.withContiguousStorageIfAvailable { keyHash(UnsafeRawBufferPointer($0)) } ?? UInt64(sql.utf8.count)
@@ -42,7 +42,7 @@ package struct StatementCache {
     }
 
     /// Removes and returns a statement, so that an open cursor never shares it.
-    package mutating func take(_ sql: String) -> PreparedStatement? {
+    mutating func take(_ sql: String) -> PreparedStatement? {
         if let last = newest, Self.haveSameBytes(last.sql, sql) {
             newest = nil
             bytes -= last.statement.bytes
@@ -54,7 +54,7 @@ package struct StatementCache {
         return statements.remove(at: index).statement
     }
 
-    package mutating func put(_ statement: PreparedStatement, _ sql: String) {
+    mutating func put(_ statement: PreparedStatement, _ sql: String) {
         guard limit > 0, sql.utf8.count <= Self.longestText else { return }
         if let last = newest { statements.append(Entry(sql: last.sql, hash: Self.hash(last.sql), statement: last.statement)) }
         bytes += statement.bytes
@@ -65,7 +65,7 @@ package struct StatementCache {
         newest = (sql, statement)
     }
 
-    package mutating func removeAll() {
+    mutating func removeAll() {
         newest = nil
         statements.removeAll()
         bytes = 0

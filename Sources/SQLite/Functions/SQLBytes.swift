@@ -2,10 +2,10 @@ import CSQLite
 import Glibc
 
 /// The arguments of a call of an SQL function.
-package typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
+typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
 
 /// The error of an SQL function that is implemented in Swift.
-package enum CallFailure: Error {
+enum CallFailure: Error {
     case message(String)
     /// A SQLite result code: out of memory, too big, or interrupted.
     case code(Int32)
@@ -103,17 +103,17 @@ struct SQLBytes: ~Copyable {
 
 extension UnsafeRawBufferPointer {
     /// A value as NUL-terminated text; nil for NULL. This converts a blob in place, which also affects later rows if it is a constant.
-    package static func text(of value: OpaquePointer?) throws(CallFailure) -> UnsafeRawBufferPointer? {
+    static func text(of value: OpaquePointer?) throws(CallFailure) -> UnsafeRawBufferPointer? {
         if sqlite3_value_type(value) == SQLITE_NULL { return nil }
         guard let text = sqlite3_value_text(value) else { throw .code(SQLITE_NOMEM) }
         return UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(value)))
     }
 
     /// The byte at an offset, or zero past the end.
-    package subscript(padded place: Int) -> UInt8 { place < count ? self[place] : 0 }
+    subscript(padded place: Int) -> UInt8 { place < count ? self[place] : 0 }
 
     /// Parses this many hexadecimal digits; nil if there are fewer.
-    package func hexadecimal(at place: Int, digits: Int) -> UInt32? {
+    func hexadecimal(at place: Int, digits: Int) -> UInt32? {
         var number: UInt32 = 0
         for offset in 0..<digits {
             guard let digit = self[padded: place + offset].hexadecimalDigit else { return nil }

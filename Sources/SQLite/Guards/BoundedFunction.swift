@@ -100,7 +100,7 @@ final class BoundedFunction {
             return "\(name)() takes too long: produce less text per call (%c repeats a character at most \(Self.letters) times)"
         }
         let size = Int(sqlite3_value_bytes(arguments[0]))
-        return WorkLimit.refusal(of: name, bytes: size, times: factor(arguments[1]), work == .members ? "members" : "characters")
+        return CallCostLimit.refusal(of: name, bytes: size, times: factor(arguments[1]), work == .members ? "members" : "characters")
     }
 
     /// How often the function may go through its first argument.

@@ -17,7 +17,7 @@ public final class Interrupter: Sendable {
     nonisolated(unsafe) private var isOver: (() -> Bool)?
     nonisolated(unsafe) private var longestText = 0
 
-    package init(_ handle: OpaquePointer) {
+    init(_ handle: OpaquePointer) {
         connection = Mutex(UInt(bitPattern: handle))
         self.handle = handle
     }

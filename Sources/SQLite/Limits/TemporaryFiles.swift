@@ -20,10 +20,10 @@ public enum TemporaryFiles {
     public static var bytes: Int { used.load(ordering: .relaxed) }
 
     /// Space is reserved, and free disk space checked, in steps of this size.
-    package static let step = 1 << 20
+    static let step = 1 << 20
 
     /// Records the directory of a database that has been opened.
-    package static func note(database path: String) {
+    static func note(database path: String) {
         guard let slash = path.lastIndex(of: "/") else { return lastResort.withLock { $0 = "." } }
         let directory = slash == path.startIndex ? "/" : String(path[..<slash])
         lastResort.withLock { $0 = directory }
@@ -38,7 +38,7 @@ public enum TemporaryFiles {
     }
 
     /// Creates and unlinks a file, preferably on a disk.
-    package static func open() -> (descriptor: CInt, isMemory: Bool)? {
+    static func open() -> (descriptor: CInt, isMemory: Bool)? {
         var memory: CInt?
         var reason = ENOENT
         for directory in directories {
@@ -70,7 +70,7 @@ public enum TemporaryFiles {
 
     // MARK: Space
 
-    package static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
+    static func take(_ count: Int, for descriptor: CInt, isMemory: Bool) -> Bool {
         let all = used.add(count, ordering: .relaxed).newValue
         var reason: Refusal?
         if all > limit.load(ordering: .relaxed) {
@@ -87,7 +87,7 @@ public enum TemporaryFiles {
         return false
     }
 
-    package static func give(_ count: Int, isMemory: Bool) {
+    static func give(_ count: Int, isMemory: Bool) {
         used.subtract(count, ordering: .relaxed)
         if isMemory { QueryMemory.releaseExternal(count) }
     }
@@ -95,11 +95,11 @@ public enum TemporaryFiles {
     // MARK: Reasons
 
     /// Why a temporary file could not be created or extended. SQLite's own messages would suggest a damaged database.
-    package enum Refusal: Int {
+    enum Refusal: Int {
         case directories = 1
         case descriptors, bound, disk, memory
 
-        package var message: String {
+        var message: String {
             let needs = "the statement needs temporary files for a large sort, "
             switch self {
             case .directories:
@@ -125,7 +125,7 @@ public enum TemporaryFiles {
         return key
     }()
 
-    package static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
+    static func refuse(_ refusal: Refusal) { pthread_setspecific(thread, UnsafeRawPointer(bitPattern: refusal.rawValue)) }
 
     /// Returns and clears the reason why a temporary file has just failed on this thread.
     static func takeRefusal() -> Refusal? {

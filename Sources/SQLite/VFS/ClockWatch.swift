@@ -11,7 +11,7 @@ package final class ClockWatch {
     private static let count = Atomic<Int>(0)
 
     /// - Parameter below: the name of a VFS; nil for the default one.
-    package init?(below: String?) {
+    init?(below: String?) {
         SQLiteLibrary.prepare()
         guard let found = sqlite3_vfs_find(below) else { return nil }
         // Each connection has its own shim, so that only its statements are counted.

@@ -22,7 +22,7 @@ package struct WALIndex {
     private static let attemptedOffset = 128
 
     /// Nil when the file has no shared memory mapped.
-    package init?(databaseFile file: UnsafeMutablePointer<sqlite3_file>) {
+    init?(databaseFile file: UnsafeMutablePointer<sqlite3_file>) {
         guard let memory = Self.region(0, of: file) else { return nil }
         (self.file, self.memory) = (file, memory)
     }

@@ -1,37 +1,38 @@
 import Glibc
 
-/// Why the store refused or failed.
+/// An error of the store or of its SQLite layer. The cases are frozen; `code` gives a finer classification.
 public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// SQLite said no: an extended result code, its message, and the statement it was about when there is one.
+    /// An error from SQLite: the extended result code, its message, and the statement if there is one.
     case sqlite(code: Int32, message: String, sql: String?)
     /// A schema file cannot be applied. `line` counts from 1.
     case schema(file: String, line: Int, message: String)
-    /// Schema files declare what cannot be replicated: everything that is wrong with them, and what is accepted instead.
+    /// The schema files declare something that cannot be replicated.
     case refusedSchema(SchemaRefusal)
-    /// The file is not a database of ours, or contradicts itself.
+    /// The file is not a Patina database, or is inconsistent.
     case corrupt(message: String)
     /// A query that would write.
     case notReadOnly
     /// A statement that `transact` does not run, and why.
     case statementRefused(message: String, sql: String)
-    /// A parameter that does not fit the statement.
+    /// The parameters do not match the statement.
     case parameter(message: String, sql: String)
-    /// A value or a transaction over a bound of `Limits`.
+    /// A value or a transaction exceeds one of the `Limits`.
     case tooLarge(message: String)
     /// Another thread called `Interrupter.interrupt()`.
     case interrupted
-    /// Too much waits for the database already; the caller may try again later.
+    /// The database is overloaded or in use. The caller may try again later.
     case busy(message: String)
     /// The store or reader was closed.
     case closed
 
-    /// Another process lives under this database's identity. The next opening takes a new one. No case of its own: whoever told all of them
-    /// apart before still does.
+    /// Another process uses this database's actor ID, so the store takes a new one when it is next opened. This is a value, not a case, to
+    /// keep exhaustive switches compiling.
     public static let identityTaken = StoreError.busy(message: "another process has this database's identity, and keeps it")
 
-    /// True when the storage itself is broken (I/O error, corruption), which want of memory or room is not: retrying is pointless, and
-    /// what SQLite knows in memory may differ from what is on the disk. The store is of no more use; opening the database again finds
-    /// everything that was acknowledged.
+    /// True if the storage itself has failed (I/O error, corruption), but not if it ran out of memory or space.
+    ///
+    /// Retrying is pointless, because SQLite's in-memory state may differ from the disk. The store is unusable, and reopening the database
+    /// recovers everything that was acknowledged.
     public var isFatal: Bool {
         switch self {
         case .corrupt: true
@@ -40,8 +41,8 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// True when a query may well succeed later, or with more memory and room: nothing is wrong with it, nor with the data. Codes are BUSY,
-    /// LOCKED, NOMEM, IOERR, FULL, CANTOPEN, PROTOCOL and SCHEMA.
+    /// True for a transient error: the query may succeed later, or with more memory or space. The result codes are BUSY, LOCKED, NOMEM,
+    /// IOERR, FULL, CANTOPEN, PROTOCOL and SCHEMA.
     public var isPassing: Bool {
         switch self {
         case .busy, .interrupted: true
@@ -50,19 +51,18 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What a query is told that failed with this error. A reading connection needs descriptors, memory and files for a while: that it did
-    /// not get them, or could not read, ends its query and says nothing of the database, which the writer knows.
+    /// The error to report for a query. A reader that cannot get a descriptor, memory or a file, or cannot read, fails only its query.
+    /// Whether the database is broken is for the writer to determine.
     public var ofReader: StoreError {
         guard case .sqlite(let code, let message, _) = self else { return self }
         switch code & 0xFF {
         case 7:
             return .busy(
-                message: "out of memory: the query needs more than is left for queries (perf.memory_mb); ask for less at once, or try "
-                    + "again later")
+                message: "out of memory: the query needs more than is left for queries (perf.memory_mb); select less data, or try again later")
         case 10:
             return .busy(
-                message: "the query could not read a file (\(message)): try again, and look into the agent's log if that does not help")
-        case 13: return .busy(message: "the query found no room on the disk (\(message)): ask for less at once, or make room")
+                message: "the query could not read a file (\(message)): try again, and check the agent's log if it keeps failing")
+        case 13: return .busy(message: "the query ran out of disk space (\(message)): select less data, or free up space")
         case 14:
             return .busy(
                 message: "the query could not open a file (\(message)), most often because too many are open: try again later, or raise "
@@ -71,23 +71,23 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// True when the disk is full. The transaction has left no trace; the same may succeed once there is room. Reading goes on.
+    /// True if the disk is full. The transaction was rolled back and may succeed once there is space. Reads still work.
     public var isOutOfSpace: Bool {
         if case .sqlite(let code, _, _) = self { code & 0xFF == 13 } else { false }
     }
 
-    /// True when another program kept the database locked for as long as a write waits for it.
+    /// True if another process held the write lock for longer than the busy timeout.
     public var isLocked: Bool {
         if case .sqlite(let code, _, _) = self { code & 0xFF == 5 } else { false }
     }
 
-    /// True when SQLite got no memory. Nothing is wrong with the storage.
+    /// True if SQLite ran out of memory. The storage is intact.
     public var isOutOfMemory: Bool {
         if case .sqlite(let code, _, _) = self { code & 0xFF == 7 } else { false }
     }
 
-    /// What the system says when a file may not take more room, whoever forbids it; nil when none of these errors says so. Nothing is
-    /// broken then, and it may be otherwise at any time.
+    /// The message for a system error that keeps a file from growing; nil if there is no such error. These conditions are temporary and
+    /// damage nothing.
     package static func outOfSpaceReason(_ errors: some Collection<Int32>) -> String? {
         if errors.contains(EDQUOT) { return "the disk quota is used up" }
         if errors.contains(ENOSPC) { return "the disk is full" }

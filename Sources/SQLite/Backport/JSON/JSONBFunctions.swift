@@ -201,7 +201,7 @@ enum JSONBFunctions {
                     firstBytes = text.count
                 } else if function == .patch {
                     let members = 1 + text.bytes.count { $0.equals(":") }
-                    if let refusal = WorkLimit.refusal(of: function.rawValue, bytes: firstBytes, times: members, "members") {
+                    if let refusal = CallCostLimit.refusal(of: function.rawValue, bytes: firstBytes, times: members, "members") {
                         throw .message(refusal)
                     }
                 }

@@ -2,7 +2,7 @@ import CSQLite
 import Glibc
 
 /// The arguments of a call of an SQL function.
-typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
+package typealias SQLArguments = UnsafeBufferPointer<OpaquePointer?>
 
 /// The error of an SQL function that is implemented in Swift.
 enum CallFailure: Error {

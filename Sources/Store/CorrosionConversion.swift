@@ -66,7 +66,9 @@ struct CorrosionConversion {
         try store.replica.reloadCatalog()
         var versions = try ImportedVersions(store.replica, complete: bookkeeping.complete)
         for source in layout.tables {
-            guard let table = store.catalog.table(named: source.shape.name) else { preconditionFailure("the table was just made replicated") }
+            guard let table = store.catalog.table(named: source.shape.name) else {
+                preconditionFailure("the table was just made replicated")
+            }
             progress.begin("importing table \(table.name)")
             let counts = try CorrosionRows(layout: layout, table: source, sites: bookkeeping.sites).read { (row) throws(StoreError) in
                 progress.advance()

@@ -143,7 +143,9 @@ package enum CorrosionImport {
     }
 
     /// Copies pages instead of using VACUUM, which may renumber the rowids by which cr-sqlite finds its clocks.
-    private static func copyPages(of source: Connection, to path: String, like original: String, _ progress: ImportProgress) throws(StoreError) {
+    private static func copyPages(of source: Connection, to path: String, like original: String, _ progress: ImportProgress)
+        throws(StoreError)
+    {
         CopyFile.remove(path)
         DatabaseFiles.make(path, like: original)
         let copy = try Connection.beside(.file(path))

@@ -73,7 +73,8 @@ package struct SQLRewriter {
                 copy(upTo: token.range.upperBound, &copied)
                 calls -= 1
                 let ends = call.arguments.dropFirst() + [text.count]
-                if !DateRewriter.isList(behind: scanner), let new = try rewritten(call, zip(call.arguments, ends).map { text[$0..<$1 - 1] }) {
+                if !DateRewriter.isList(behind: scanner), let new = try rewritten(call, zip(call.arguments, ends).map { text[$0..<$1 - 1] })
+                {
                     text.replaceSubrange(call.start..., with: new)
                     isChanged = true
                 }

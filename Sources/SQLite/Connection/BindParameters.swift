@@ -37,7 +37,8 @@ extension Statement {
         var numbering = ParameterNumbering(statement, text, tokens)
         while !numbering.isAtEnd {
             guard let parameter = numbering.next(), parameter.name == nil, parameter.index == number else { continue }
-            throw .parameter(message: "the parameter ? number \(number) has no value: name it, or pass all parameters by position", sql: sql)
+            throw .parameter(
+                message: "the parameter ? number \(number) has no value: name it, or pass all parameters by position", sql: sql)
         }
     }
 

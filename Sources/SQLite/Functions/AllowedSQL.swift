@@ -61,7 +61,8 @@ package enum AllowedSQL {
     /// The modules of Debian's SQLite that are removed, with the reason.
     package static let refusedModules: [String: String] = [
         "bytecode": "it reveals how other clients' statements are compiled", "dbstat": "it reads every page of the file",
-        "fts3tokenize": "it calls the address that was passed to fts3_tokenizer()", "fts4aux": "it reveals the internals of a full-text index",
+        "fts3tokenize": "it calls the address that was passed to fts3_tokenizer()",
+        "fts4aux": "it reveals the internals of a full-text index",
         "sqlite_dbpage": "it reads and writes pages of the file", "sqlite_stmt": "it reveals other clients' statements",
         "tables_used": "it reveals how other clients' statements are compiled",
     ]

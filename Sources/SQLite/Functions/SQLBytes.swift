@@ -71,7 +71,9 @@ struct SQLBytes: ~Copyable {
         try append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    mutating func append(byte: UInt8) throws(CallFailure) { try replace(count..<count, withSpaceFor: 1).storeBytes(of: byte, as: UInt8.self) }
+    mutating func append(byte: UInt8) throws(CallFailure) {
+        try replace(count..<count, withSpaceFor: 1).storeBytes(of: byte, as: UInt8.self)
+    }
 
     /// `\u001f`
     mutating func append(escaping byte: UInt8) throws(CallFailure) {

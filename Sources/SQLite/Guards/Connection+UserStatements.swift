@@ -8,7 +8,7 @@ extension Connection {
             throw .statementRefused(
                 message:
                     "the statement has a NUL character after \(offset) bytes, where SQLite would stop reading: remove it, or "
-                        + "pass the value as a parameter", sql: sql)
+                    + "pass the value as a parameter", sql: sql)
         }
         if let reason = HelperFunctions.refusal(of: sql) { throw .statementRefused(message: reason, sql: sql) }
         let (statement, rest) = try prepareForClient(sql)

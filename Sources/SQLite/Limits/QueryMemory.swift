@@ -80,7 +80,9 @@ public enum QueryMemory {
     }
 
     /// Runs a part of a transaction's statement that must not fail because other statements have exhausted the budget.
-    @inlinable package static func uncounted<Result>(_ body: () -> Result) -> Result { isInTransaction ? run(as: .uncharged, body) : body() }
+    @inlinable package static func uncounted<Result>(_ body: () -> Result) -> Result {
+        isInTransaction ? run(as: .uncharged, body) : body()
+    }
 
     @usableFromInline package static var isInTransaction: Bool { account == .transaction }
 

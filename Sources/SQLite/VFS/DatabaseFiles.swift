@@ -95,7 +95,7 @@ package enum DatabaseFiles {
                     code: SQLITE_READONLY,
                     message:
                         "\(file) belongs to \(owner) and is not writable: stop the process that reads the database and chown "
-                            + "the file to this user, or run the agent as \(owner)", sql: nil)
+                        + "the file to this user, or run the agent as \(owner)", sql: nil)
             }
             return
         }

@@ -58,7 +58,8 @@ public enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         switch code & 0xFF {
         case 7:
             return .busy(
-                message: "out of memory: the query needs more than is left for queries (perf.memory_mb); select less data, or try again later")
+                message:
+                    "out of memory: the query needs more than is left for queries (perf.memory_mb); select less data, or try again later")
         case 10:
             return .busy(
                 message: "the query could not read a file (\(message)): try again, and check the agent's log if it keeps failing")

@@ -29,7 +29,8 @@ extension Connection {
         } catch {
             if !isInTransaction { log?.forget() }
             guard let log, let frame = log.commitFrame, !error.isFatal, !withdraw(frame, from: log) else { throw error }
-            throw .sqlite(code: SQLITE_IOERR, message: "disk I/O error: \(error); the transaction may still be committed in the WAL", sql: nil)
+            throw .sqlite(
+                code: SQLITE_IOERR, message: "disk I/O error: \(error); the transaction may still be committed in the WAL", sql: nil)
         }
     }
 

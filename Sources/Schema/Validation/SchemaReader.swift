@@ -165,7 +165,8 @@ struct SchemaReader {
         let firstPlace = "\(diagnostics.file(of: first)):\(diagnostics.line(of: first))"
         diagnostics.refuse(
             place,
-            "\(what) '\(diagnostics.statement(place).name)' is declared twice, in different forms: first at \(firstPlace); keep one of them")
+            "\(what) '\(diagnostics.statement(place).name)' is declared twice, in different forms: first at \(firstPlace); keep one of them"
+        )
     }
 
     /// The tokens after the name, which are equal for equivalent declarations.
@@ -233,7 +234,9 @@ struct SchemaReader {
             // The table's own error is reported when it is validated.
             return try scratch.clear(draft.name)
         }
-        if try diagnostics.run(diagnostics.text(place), at: place, table: draft.name, scratch), let shape = try scratch.connection.shape(of: name) {
+        if try diagnostics.run(diagnostics.text(place), at: place, table: draft.name, scratch),
+            let shape = try scratch.connection.shape(of: name)
+        {
             (draft.name, draft.text, draft.isRewritten) = (name, Array(shape.sql.utf8), true)
             for index in draft.indexes.indices {
                 let sql = shape.createdIndexes.first { folded($0.name) == folded(draft.indexes[index].name) }?.sql

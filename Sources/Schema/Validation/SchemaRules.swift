@@ -143,7 +143,8 @@ struct SchemaRules {
             if isImplied { continue }
             if index.origin == .created {
                 find(
-                    "index '\(index.name)' of table '\(name)' is UNIQUE, which only the primary key may be: \(Self.notUnique)", index: index.name)
+                    "index '\(index.name)' of table '\(name)' is UNIQUE, which only the primary key may be: \(Self.notUnique)",
+                    index: index.name)
                 relaxedIndexes.insert(index.name)
                 continue
             }

@@ -87,7 +87,8 @@ package struct SchemaScript {
         let rules = try SchemaRules(shape, text: draft.text, scratch.connection)
         try scratch.clear(draft.name)
         var declaration = Declaration(
-            shape: shape, file: diagnostics.file(of: draft.place), line: diagnostics.line(of: draft.place), columnLines: [:], columnTexts: [:])
+            shape: shape, file: diagnostics.file(of: draft.place), line: diagnostics.line(of: draft.place), columnLines: [:],
+            columnTexts: [:])
         for definition in rules.editor.syntax.definitions {
             guard let column = definition.column else { continue }
             declaration.columnLines[column] = diagnostics.line(of: draft.place, offset: draft.isRewritten ? 0 : definition.range.lowerBound)
@@ -98,7 +99,8 @@ package struct SchemaScript {
     }
 
     private static func repair(
-        _ draft: TableDraft, _ indexes: [TableDraft.Index], _ reader: SchemaReader, _ scratch: ScratchSchema, _ diagnostics: inout SchemaDiagnostics
+        _ draft: TableDraft, _ indexes: [TableDraft.Index], _ reader: SchemaReader, _ scratch: ScratchSchema,
+        _ diagnostics: inout SchemaDiagnostics
     ) throws(StoreError) {
         let repaired = try TableRepair(
             draft.text, name: draft.name, indexes: indexes.map { TableRepair.Index(name: $0.name, text: $0.text) }, scratch,

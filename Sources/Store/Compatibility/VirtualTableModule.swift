@@ -10,7 +10,9 @@ enum VirtualTableModule {
         let code = sqlite3_create_module_v2(connection, table.name, module, context) { context in
             if let context { Unmanaged<TableBox>.fromOpaque(context).release() }
         }
-        guard code == SQLITE_OK else { throw .sqlite(code: code, message: "the virtual table \(table.name) cannot be registered", sql: nil) }
+        guard code == SQLITE_OK else {
+            throw .sqlite(code: code, message: "the virtual table \(table.name) cannot be registered", sql: nil)
+        }
     }
 
     /// Unregisters a table. No statement may be using it.

@@ -51,8 +51,9 @@ struct CorrosionLayout {
         try expect("crsql_master", ["key", "value"])
         try expect("crsql_site_id", ["site_id", "ordinal"])
         guard try !Self.isTooOld(connection) else {
-            throw refusal("the clocks of cr-sqlite before 0.16 are not supported. An agent imports only the rows, and keeps no original to "
-                + "roll back to")
+            throw refusal(
+                "the clocks of cr-sqlite before 0.16 are not supported. An agent imports only the rows, and keeps no original to "
+                    + "roll back to")
         }
         let written = try setting("crsqlite_version")
         guard let number = written.flatMap({ Int64($0) }), number >= 0 else {

@@ -109,8 +109,9 @@ package struct CorrosionSurvey: Sendable {
                 "the writer of each cell is kept, with the versions of \(Self.count(heads.count, "actor")); versions to fetch "
                     + "from other nodes: \(missingVersions), of which partly received: \(partialVersions)")
         } else {
-            lines.append("the database does not record which versions of other nodes it has: conflicts resolve as before, and all rows are "
-                + "sent to the other nodes once")
+            lines.append(
+                "the database does not record which versions of other nodes it has: conflicts resolve as before, and all rows are "
+                    + "sent to the other nodes once")
         }
         if isUnclean, actor != nil {
             lines.append(

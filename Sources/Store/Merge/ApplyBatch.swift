@@ -33,7 +33,8 @@ struct ApplyBatch {
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: replica.catalog)
         let updated =
-            isLarge || inserted != nil || replica.connection.hasForeignTriggersOrStatistics ? nil : UpdatedRows(pieces, catalog: replica.catalog)
+            isLarge || inserted != nil || replica.connection.hasForeignTriggersOrStatistics
+            ? nil : UpdatedRows(pieces, catalog: replica.catalog)
         guard inserted != nil || updated != nil || pieces.count > 1 else { return false }
         do throws(MergeFailure) {
             if isLarge {

@@ -97,7 +97,8 @@ package final class EvaluationConnection {
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
         var uncapturedTables: Set<String> = []
         while try others.step() { uncapturedTables.insert(others.text(0)) }
-        authorizer.uncapturedTables = uncapturedTables.subtracting(followed.map { folded($0.name) }).subtracting(QueryAuthorizer.tableFunctions)
+        authorizer.uncapturedTables = uncapturedTables.subtracting(followed.map { folded($0.name) }).subtracting(
+            QueryAuthorizer.tableFunctions)
         return followed
     }
 

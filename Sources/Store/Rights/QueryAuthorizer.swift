@@ -42,8 +42,9 @@ final class QueryAuthorizer {
                 // SQLite also reports this when it connects a table-valued function. A query that really reads the schema is rejected
                 // below.
                 if table == "sqlite_master" { return true }
-                refuse("the rowid of \(String(cString: first)) is not its key, and can change without a write: use the primary key "
-                    + "columns instead")
+                refuse(
+                    "the rowid of \(String(cString: first)) is not its key, and can change without a write: use the primary key "
+                        + "columns instead")
                 return false
             }
             if !uncapturedTables.contains(table) && !table.hasPrefix("sqlite_") && !table.hasPrefix("pragma_") { return true }

@@ -60,7 +60,8 @@ final class RightsAuthorizer {
     /// The error for a kind of statement that this purpose does not allow.
     var refusalOfKind: StoreError {
         switch purpose {
-        case .query: .forbidden("the token \(rights.name) may query with SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
+        case .query:
+            .forbidden("the token \(rights.name) may query with SELECT, EXPLAIN QUERY PLAN, and PRAGMAs about its tables", sql: sql)
         case .transaction:
             .forbidden("the token \(rights.name) may run SELECT, INSERT, UPDATE, DELETE and savepoints in a transaction", sql: sql)
         case .following: .statementRefused(message: "only a SELECT can be used in a subscription", sql: sql)

@@ -1,7 +1,7 @@
-/// The identity of a node's database: 16 random bytes, chosen when the database is created and never changed.
+/// Identifies a node's database as a writer, like cr-sqlite's site ID: 16 random bytes that are chosen when the database is created.
 ///
-/// Ordered as unsigned bytes, because the merge rule breaks ties by comparing site ids with `memcmp`
-/// (cr-sqlite's rule; see `docs/internals/merging.md`).
+/// Actor IDs are ordered as unsigned bytes, because the merge rule breaks ties by comparing them with `memcmp`, as cr-sqlite does
+/// (`docs/internals/merging.md`).
 public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
     /// The first eight bytes, big endian.
     public let high: UInt64
@@ -14,7 +14,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
         self.low = low
     }
 
-    /// Sixteen bytes in network order; nil when `bytes` has another length.
+    /// Creates an ID from sixteen bytes in network order; nil if `bytes` has another length.
     public init?(bytes: some Collection<UInt8>) {
         guard bytes.count == 16 else { return nil }
         var high: UInt64 = 0
@@ -25,7 +25,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
         self.init(high: high, low: low)
     }
 
-    /// Parses 32 hexadecimal digits, bare or with the hyphens of a UUID in their places; nil for anything else.
+    /// Parses 32 hexadecimal digits, with or without the hyphens of a UUID; nil for anything else.
     public init?(_ text: String) {
         let characters = Array(text.utf8)
         guard characters.count == 32 || characters.count == 36 else { return nil }
@@ -42,7 +42,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
         self.init(bytes: (0..<16).map { (index: Int) -> UInt8 in digits[2 * index] << 4 | digits[2 * index + 1] })
     }
 
-    /// A new identity that is a valid version 4 UUID, drawn from `random`.
+    /// Returns a random ID that is a valid version 4 UUID.
     public static func random(using random: inout Random) -> ActorID {
         let high = (random.next() & 0xFFFF_FFFF_FFFF_0FFF) | 0x0000_0000_0000_4000
         let low = (random.next() & 0x3FFF_FFFF_FFFF_FFFF) | 0x8000_0000_0000_0000
@@ -59,7 +59,7 @@ public struct ActorID: Hashable, Sendable, Comparable, CustomStringConvertible {
         }
     }
 
-    /// 32 lower-case hexadecimal digits, as HTTP answers carry it.
+    /// 32 lower-case hexadecimal digits, the form used in HTTP responses.
     public var hexadecimal: String { hexadecimalString(bytes) }
 
     /// The hyphenated form of a UUID.

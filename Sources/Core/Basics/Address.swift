@@ -1,7 +1,7 @@
-/// An IP address and a UDP port: where a node can be reached.
+/// The IP address and UDP port of a node.
 ///
-/// A plain value, so that the simulator invents them and the runtime turns them into socket addresses.
-/// IPv4 is kept in IPv4-mapped form. Ordered by address, then port.
+/// It is a plain value, so the simulator can invent addresses and the runtime can convert them to socket addresses. IPv4 is stored in
+/// IPv4-mapped form. Addresses are ordered by IP address, then port.
 public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
     /// The first eight bytes of the IPv6 (or IPv4-mapped) address, big endian.
     public let high: UInt64
@@ -28,7 +28,7 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
         high == 0 && low >> 32 == 0xFFFF ? UInt32(truncatingIfNeeded: low) : nil
     }
 
-    /// True for `0.0.0.0` and `::`, which stand for all addresses of a host.
+    /// True for the wildcard addresses `0.0.0.0` and `::`.
     public var isUnspecified: Bool { high == 0 && (low == 0 || ipv4 == 0) }
 
     /// Parses `10.0.0.1:4001` and `[2001:db8::1]:4001`; nil for anything else, host names included.
@@ -73,7 +73,7 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
 
     public var description: String { ipv4.map { Self.dotted($0, port: port) } ?? "[\(host)]:\(port)" }
 
-    /// Without interpolation, which takes a fifth of the time that a list of members needs to be saved.
+    /// Avoids string interpolation, which would take a fifth of the time needed to save a member list.
     private static func dotted(_ ipv4: UInt32, port: UInt16?) -> String {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 24) { text in
             var start = text.count
@@ -109,7 +109,7 @@ public struct Address: Hashable, Sendable, Comparable, CustomStringConvertible {
         var bits: UInt32 = 0
         for part in parts {
             guard !part.isEmpty, part.utf8.allSatisfy({ 48...57 ~= $0 }), let byte = UInt8(part) else { return nil }
-            // Some programs read a leading zero as octal. What two programs read differently is refused.
+            // Some parsers read a leading zero as octal, so such an address is ambiguous and is rejected.
             guard part.utf8.count == 1 || part.first != "0" else { return nil }
             bits = bits << 8 | UInt32(byte)
         }

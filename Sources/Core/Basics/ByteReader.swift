@@ -1,4 +1,4 @@
-/// Why bytes from a peer or a file were refused.
+/// The error thrown when bytes from a peer or a file cannot be decoded.
 public struct MalformedInput: Error, Hashable, Sendable, CustomStringConvertible {
     /// What was being read, and what was wrong with it.
     public let reason: String
@@ -6,7 +6,7 @@ public struct MalformedInput: Error, Hashable, Sendable, CustomStringConvertible
     public var description: String { reason }
 }
 
-/// Reads the primitive encodings of `docs/reference/wire-format.md`. Never reads past the end and never traps, whatever the bytes.
+/// Decodes the primitive encodings of `docs/reference/wire-format.md`. It never reads past the end and never traps on any input.
 public struct ByteReader: Sendable {
     @usableFromInline let bytes: ArraySlice<UInt8>
     @usableFromInline var position: Int
@@ -24,7 +24,7 @@ public struct ByteReader: Sendable {
     public var remaining: Int { bytes.endIndex - position }
     @inlinable
     public var isAtEnd: Bool { remaining == 0 }
-    /// What has not been read yet, without a copy.
+    /// The unread bytes, without copying them.
     @inlinable
     public var rest: ArraySlice<UInt8> { bytes[position...] }
 
@@ -74,7 +74,7 @@ public struct ByteReader: Sendable {
         return Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
     }
 
-    /// A varint that must lie in `0...limit`: a count, an index, a length.
+    /// Reads a count, index or length: a varint in `0...limit`.
     public mutating func readCount(limit: Int, of what: StaticString) throws(MalformedInput) -> Int {
         let value = try readVarint()
         guard value <= UInt64(limit) else { throw MalformedInput("\(what): \(value) is over the limit of \(limit)") }
@@ -94,21 +94,21 @@ public struct ByteReader: Sendable {
         MalformedInput("truncated: \(wanted) bytes wanted, \(left) left")
     }
 
-    /// Passes over `count` of the remaining bytes.
+    /// Skips `count` of the remaining bytes.
     @inlinable
     package mutating func skip(_ count: Int) {
-        precondition((0...remaining).contains(count), "only what is there is passed over")
+        precondition((0...remaining).contains(count), "cannot skip past the end of the input")
         position += count
     }
 
-    /// Bytes behind a varint length.
+    /// Reads length-prefixed bytes.
     public mutating func readBytes() throws(MalformedInput) -> ArraySlice<UInt8> {
         let count = try readVarint()
         guard count <= UInt64(remaining) else { throw Self.truncated(count, remaining) }
         return try read(count: Int(count))
     }
 
-    /// UTF-8 behind a varint length. Invalid UTF-8 is refused.
+    /// Reads length-prefixed UTF-8. Throws if it is invalid.
     public mutating func readString() throws(MalformedInput) -> String {
         guard let text = String(validating: try readBytes(), as: UTF8.self) else { throw MalformedInput("a name is not UTF-8") }
         return text
@@ -143,7 +143,7 @@ public struct ByteReader: Sendable {
         }
     }
 
-    /// The body of a record. Bytes that its reader leaves are fields from a later version: they are skipped.
+    /// Returns a reader for a length-prefixed record. Bytes that the caller leaves unread are fields of a newer release and are skipped.
     @inlinable
     public mutating func readRecord() throws(MalformedInput) -> ByteReader { ByteReader(try readBytes()) }
 

@@ -80,10 +80,10 @@ public struct ByteWriter: Sendable {
         withUnsafeBytes(of: address.port.bigEndian) { storage.append(contentsOf: $0) }
     }
 
-    /// A record: a varint length, then what `body` writes. Readers skip what they do not know at its end.
+    /// Writes a record: a varint length, then what `body` writes. Readers skip unknown fields at the end of a record.
     @inlinable
     public mutating func writeRecord(_ body: (inout ByteWriter) -> Void) {
-        // Written in place, behind room for a length of one byte; a longer one moves the body.
+        // The body is written in place after a one-byte length, and is moved only if the length needs more bytes.
         let start = storage.count
         storage.append(0)
         body(&self)
@@ -108,10 +108,10 @@ public struct ByteWriter: Sendable {
     @inlinable
     package mutating func replace(at index: Int, with byte: UInt8) { storage[index] = byte }
 
-    /// Takes back what was written behind the first `count` bytes.
+    /// Discards everything after the first `count` bytes.
     package mutating func truncate(to count: Int) { storage.removeSubrange(count...) }
 
-    /// Appends what `body` puts at the beginning of a piece of memory of `capacity` bytes; it returns how much that is.
+    /// Gives `body` a temporary buffer of `capacity` bytes, and appends as many bytes from its start as `body` returns.
     @inlinable
     package mutating func write(capacity: Int, _ body: (UnsafeMutableRawBufferPointer) -> Int) {
         withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 8) { buffer in

@@ -1,21 +1,21 @@
-/// Decides at the chaos points of one machine whether something unlucky happens.
+/// Decides whether each `ChaosPoint` of one state machine fires.
 ///
-/// Where nothing is on, and in an agent nothing ever is, a point costs the test of a bit. Each point draws from a random stream of its
-/// own, so that another point that is on changes nothing about when this one strikes.
+/// A disabled point costs one bit test, and in an agent all points are disabled. Each point has its own random stream, so enabling one
+/// point does not change when another fires.
 @usableFromInline
 package struct Chaos: Sendable {
     @usableFromInline let points: UInt64
     private let often: UInt64
     private let fire: UInt32
-    /// By the number of the point; empty where nothing is on.
+    /// Indexed by the point's raw value; empty if no point is enabled.
     private var streams: [Random] = []
-    /// Points that struck since somebody last asked, in order.
+    /// The points that fired since the last call of `takeFired()`, in order.
     private var struck: [ChaosPoint] = []
 
-    /// Nothing is on.
+    /// Disables all points.
     package init() { (points, often, fire) = (0, 0, 0) }
 
-    /// - Parameter random: of the machine; is not advanced.
+    /// - Parameter random: the state machine's stream. It is forked, not advanced.
     package init(_ configuration: ChaosConfiguration, random: Random) {
         points = configuration.isOn ? configuration.points : 0
         (often, fire) = (configuration.often, configuration.fire)
@@ -24,7 +24,7 @@ package struct Chaos: Sendable {
         streams = ChaosPoint.allCases.map { random.fork($0.name) }
     }
 
-    /// True when what the point stands for is to happen now.
+    /// Returns true if the point fires now.
     @inlinable @inline(__always)
     package mutating func point(_ point: ChaosPoint) -> Bool { points & point.bit != 0 && strikes(point) }
 
@@ -36,7 +36,7 @@ package struct Chaos: Sendable {
         return true
     }
 
-    /// Hands over the points that struck.
+    /// Returns and clears the points that have fired.
     package mutating func takeStruck() -> [ChaosPoint] {
         guard !struck.isEmpty else { return [] }
         defer { struck.removeAll(keepingCapacity: true) }

@@ -1,7 +1,7 @@
-/// The places in the code at which chaos can make something happen that is legal and unlucky: what a peer, the network or the store could
-/// bring about at any time, and seldom does.
+/// A place in the code where the simulator can inject behaviour that is legal but rare: something that a peer, the network or the store
+/// could cause at any time.
 ///
-/// After the BUGGIFY sites of FoundationDB (Zhou et al., 2021). A new point is a case with a name and a summary here, and one call of
+/// Chaos points are modelled on FoundationDB's BUGGIFY (Zhou et al., 2021). To add one, add a case with a name and a summary here, and call
 /// `Chaos.point` in the code.
 @usableFromInline
 package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
@@ -9,7 +9,7 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
     case probeSkipped, probeImpatient, answerWithheld, helperBusy, newsHeldBack, gossipLate, exchangeSkipped, listSplit, suspicionLate
     // Broadcast.
     case pushSkipped, messageSplit, announcementLate, cacheShort, missingFull, graftUnanswered
-    // The queue before the store, and how the store is driven.
+    // The apply queue.
     case intakeFull, batchOfOne, batchLate
     // The version ledger.
     case digestLate, needsForgotten
@@ -18,7 +18,7 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
     // The store.
     case chunksSmall, foldedEarly
 
-    /// What scenarios and reports call it: the part of the code, and what happens there.
+    /// The name in scenarios and reports: the component, then the behaviour.
     package var name: String {
         switch self {
         case .probeSkipped: "swim.probe-skipped"
@@ -52,41 +52,41 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// What happens there.
+    /// Describes the injected behaviour.
     package var summary: String {
         switch self {
-        case .probeSkipped: "a period passes without a probe"
-        case .probeImpatient: "a probe waits a millisecond for the direct answer before it asks others and tries the reliable way"
-        case .answerWithheld: "a ping is not answered, as if the answer were lost"
-        case .helperBusy: "a member that is asked to probe another one says at once that it has no answer"
-        case .newsHeldBack: "a packet takes no pending news along"
-        case .gossipLate: "a round of gossip comes a period later"
-        case .exchangeSkipped: "the member list is not compared when it is time to"
-        case .listSplit: "a member list is sent in pieces of a kilobyte"
-        case .suspicionLate: "a suspicion lasts half a second longer than it has to"
-        case .pushSkipped: "one of those that a chunk is pushed to is left out"
+        case .probeSkipped: "a probe period passes without a probe"
+        case .probeImpatient: "a probe times out after 1 ms and falls back to indirect probes and a reliable ping"
+        case .answerWithheld: "a ping is not acknowledged, as if the acknowledgement were lost"
+        case .helperBusy: "a member that is asked for an indirect probe sends a negative acknowledgement immediately"
+        case .newsHeldBack: "a packet carries none of the pending gossip updates"
+        case .gossipLate: "a gossip round is delayed by one period"
+        case .exchangeSkipped: "a scheduled member list comparison is skipped"
+        case .listSplit: "a member list is split into messages of 1 KiB"
+        case .suspicionLate: "a suspicion lasts 500 ms longer than necessary"
+        case .pushSkipped: "one recipient of a pushed chunk is skipped"
         case .messageSplit: "each chunk is sent in a message of its own"
-        case .announcementLate: "announcements come an interval later"
-        case .cacheShort: "the cache for grafts has no room and lets its oldest chunk go"
-        case .missingFull: "the list of missing chunks is full: what is announced is left to sync"
+        case .announcementLate: "announcements are delayed by one interval"
+        case .cacheShort: "the graft cache evicts its oldest chunk, as if it were full"
+        case .missingFull: "an announced chunk is left to sync, as if the list of missing chunks were full"
         case .graftUnanswered: "a graft is not answered, as if the chunks had left the cache"
-        case .intakeFull: "the queue before the store is full, and a chunk is dropped"
-        case .batchOfOne: "the store is given one chunk only"
-        case .batchLate: "the store is given nothing until the node's next event"
-        case .digestLate: "peers and sync are told of the ledger's new digest an event later"
-        case .needsForgotten: "of what a session could bring, only what one actor wrote is asked for"
-        case .roundSkipped: "a round of sync passes without a session"
-        case .serverBusy: "a session is refused, as if too many were served"
-        case .sessionAbandoned: "a client drops its session in the middle"
-        case .requestSmall: "a request asks for one range of versions"
-        case .answerCut: "an answer ends after one chunk, and the rest has to be asked for again"
+        case .intakeFull: "a chunk is dropped, as if the apply queue were full"
+        case .batchOfOne: "the store gets a batch of a single chunk"
+        case .batchLate: "the next batch for the store is delayed until the node's next event"
+        case .digestLate: "peers and sync learn the ledger's new digest one event late"
+        case .needsForgotten: "a session requests the missing versions of only one actor"
+        case .roundSkipped: "a sync round passes without a session"
+        case .serverBusy: "a session is refused, as if the server were at its limit"
+        case .sessionAbandoned: "a client resets its session midway"
+        case .requestSmall: "a request asks for a single range of versions"
+        case .answerCut: "a response ends after one chunk, and the rest has to be requested again"
         case .stateSplit: "a server's state is sent in frames of 64 bytes"
-        case .chunksSmall: "a transaction is cut into chunks a sixteenth as large"
-        case .foldedEarly: "the clocks that wait in memory are written to their tables at once"
+        case .chunksSmall: "a transaction is split into chunks of a sixteenth of the usual size"
+        case .foldedEarly: "the clocks buffered in memory are flushed to their tables immediately"
         }
     }
 
-    /// It only cuts work into other pieces, and loses nothing: however often it strikes, a cluster gets on.
+    /// True if the point only splits work differently and loses nothing, so the cluster makes progress however often it fires.
     package var onlyDivides: Bool {
         switch self {
         case .listSplit, .messageSplit, .batchOfOne, .requestSmall, .answerCut, .stateSplit, .chunksSmall, .foldedEarly: true
@@ -103,15 +103,15 @@ package enum ChaosPoint: UInt8, Hashable, Sendable, CaseIterable {
     var bit: UInt64 { 1 << UInt64(rawValue) }
 }
 
-/// Which points are on, and how often one that is on strikes. Nothing is on unless the simulator asks: this is `package`, so that no
+/// Which chaos points are enabled, and how often they fire. The type is `package`, so that only the simulator can enable points: no
 /// configuration file and no user of the library can.
 @usableFromInline
 package struct ChaosConfiguration: Hashable, Sendable {
     /// One bit for each point.
     @usableFromInline package private(set) var points: UInt64 = 0
-    /// Chance of each point that is on, each time that the code comes by, in millionths.
+    /// The probability, in parts per million, that an enabled point fires each time it is reached.
     @usableFromInline package var fire: UInt32 = 0
-    /// One bit for each point that has the chance `oftenFire` at least; all of them are on.
+    /// One bit for each enabled point that fires with a probability of at least `oftenFire`.
     package private(set) var often: UInt64 = 0
 
     static let oftenFire: UInt32 = 500_000
@@ -124,7 +124,7 @@ package struct ChaosConfiguration: Hashable, Sendable {
         self.fire = fire
     }
 
-    /// From a log. Points that this build does not have are none.
+    /// Creates a configuration from an event log. Points that this build does not have are ignored.
     package init(bits: UInt64, fire: UInt32, often: UInt64 = 0) {
         points = ChaosPoint.allCases.reduce(0) { $0 | bits & $1.bit }
         self.often = often & points

@@ -1,7 +1,7 @@
-/// A 128-bit digest that is equal in every process: of traces, of tables, of what a node knows.
+/// A 128-bit digest that is the same in every process. It summarises traces, tables and version ledgers.
 ///
-/// Fingerprints of a set are the wrapping sum of their elements' fingerprints, so they can be kept up to date
-/// element by element. Not a cryptographic hash: peers are authenticated, and a collision costs one skipped sync.
+/// The fingerprint of a set is the wrapping sum of its elements' fingerprints, so it can be updated incrementally. It is not a
+/// cryptographic hash: peers are authenticated, and a collision costs one skipped sync.
 public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
     public var high: UInt64
     public var low: UInt64
@@ -22,7 +22,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
         left.high = left.high &+ right.high &+ (carry ? 1 : 0)
     }
 
-    /// Takes an element of a set away.
+    /// Removes an element of a set.
     @inlinable
     public static func -= (left: inout Fingerprint, right: Fingerprint) {
         let (low, borrow) = left.low.subtractingReportingOverflow(right.low)
@@ -55,7 +55,7 @@ public struct Fingerprint: Hashable, Sendable, CustomStringConvertible {
             length &+= 1
         }
 
-        /// Bytes, together with their number, so that `[1],[2]` and `[1,2]` differ.
+        /// Hashes the bytes and their count, so that `[1],[2]` and `[1,2]` differ.
         public mutating func combine(_ bytes: [UInt8]) {
             bytes.withUnsafeBytes { combine($0) }
         }

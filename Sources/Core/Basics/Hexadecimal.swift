@@ -8,7 +8,7 @@ public func hexadecimalValue(_ character: UInt8) -> UInt8? {
     }
 }
 
-/// Two lower-case digits a byte.
+/// Formats bytes as two lower-case digits each.
 public func hexadecimalString(_ bytes: some Collection<UInt8>) -> String {
     let digits = Array("0123456789abcdef".utf8)
     var text: [UInt8] = []

@@ -1,15 +1,14 @@
-/// A hybrid logical clock reading in NTP64 form: 32 bits of seconds since 1970, 32 bits of fraction.
+/// A hybrid logical clock timestamp in NTP64 form: 32 bits of seconds since 1970, and 32 bits of fraction.
 ///
-/// Timestamps order transactions for people and for tombstone collection. They take no part in conflict
-/// resolution. Source: Kulkarni et al., "Logical Physical Clocks", 2014; the NTP64 packing is that of
-/// Corrosion's `uhlc`, so that tools that read timestamps keep working.
+/// Timestamps order transactions for display and for tombstone GC. They play no part in conflict resolution. Source: Kulkarni et al.,
+/// "Logical Physical Clocks", 2014. The NTP64 layout is that of Corrosion's `uhlc`, so tools that read timestamps keep working.
 public struct HybridTimestamp: Hashable, Sendable, Comparable, CustomStringConvertible {
     public let ntp64: UInt64
 
     public init(ntp64: UInt64) { self.ntp64 = ntp64 }
 
-    /// From nanoseconds since 1970. Negative times count as zero, and those after February 2106 as its last second: 32 bits
-    /// hold no more.
+    /// Converts nanoseconds since 1970. Earlier times become zero, and times after February 2106 become the last second that 32 bits can
+    /// hold.
     public init(unixNanoseconds: Int64) {
         let nanoseconds = UInt64(max(0, unixNanoseconds))
         let seconds = min(nanoseconds / 1_000_000_000, UInt64(UInt32.max))
@@ -27,7 +26,7 @@ public struct HybridTimestamp: Hashable, Sendable, Comparable, CustomStringConve
     public var description: String { "\(ntp64)" }
 }
 
-/// Hands out timestamps that grow strictly and never fall behind what was observed from other nodes.
+/// A hybrid logical clock. Its timestamps increase strictly and never fall behind those observed from other nodes.
 public struct HybridClock: Sendable {
     /// How far a remote timestamp may run ahead of the local wall clock before it is refused.
     public let driftLimit: Duration
@@ -35,15 +34,15 @@ public struct HybridClock: Sendable {
 
     public init(driftLimit: Duration = .milliseconds(300)) { self.driftLimit = driftLimit }
 
-    /// A timestamp later than every earlier one, close to `wall` (nanoseconds since 1970). The last one that there is comes again.
+    /// Returns a timestamp close to `wall` (nanoseconds since 1970) and later than all earlier ones. It saturates at the maximum.
     public mutating func tick(wall: Int64) -> HybridTimestamp {
         let next = last.ntp64 == .max ? last : HybridTimestamp(ntp64: last.ntp64 + 1)
         last = max(HybridTimestamp(unixNanoseconds: wall), next)
         return last
     }
 
-    /// Takes note of a timestamp from another node. Returns false, and forgets it, when it is further ahead of
-    /// `wall` than the drift limit: one bad clock must not drag the others along.
+    /// Advances the clock to another node's timestamp. Ignores the timestamp and returns false if it is further ahead of `wall` than the
+    /// drift limit, so that one bad clock cannot drag the others along.
     @discardableResult
     public mutating func observe(_ remote: HybridTimestamp, wall: Int64) -> Bool {
         guard remote > last else { return true }

@@ -12,7 +12,7 @@ public struct Instant: Hashable, Sendable, Comparable, CustomStringConvertible {
 
     @inlinable
     public static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
-    /// Saturates: a wait without end leads to the last instant that there is, about 292 years after the origin.
+    /// Saturates at the last representable instant, about 292 years after the origin.
     @inlinable
     public static func + (left: Instant, right: Duration) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
@@ -40,7 +40,7 @@ public struct Instant: Hashable, Sendable, Comparable, CustomStringConvertible {
 }
 
 extension Duration {
-    /// Whole nanoseconds, saturating at about 292 years. Without `components`, whose 128-bit division a simulation notices.
+    /// Whole nanoseconds, saturating at about 292 years. Avoids `components`, whose 128-bit division measurably slows a simulation.
     @inlinable
     public var nanoseconds: Int64 {
         let (high, low) = (Int64(truncatingIfNeeded: attoseconds >> 64), UInt64(truncatingIfNeeded: attoseconds))
@@ -55,11 +55,11 @@ extension Duration {
         return overflow || carry ? .min : sum
     }
 
-    /// As the standard library's, without a call for each 128-bit multiplication; this cannot overflow.
+    /// Equivalent to the standard library's, but without a function call for the 128-bit multiplication, which cannot overflow here.
     @inlinable
     public static func nanoseconds(_ count: Int64) -> Duration { Duration(attoseconds: Int128(count) &* 1_000_000_000) }
 
-    /// As the standard library's, which is generic and takes 400 instructions to convert the number.
+    /// Equivalent to the standard library's, which is generic and needs 400 instructions to convert the integer.
     @inlinable
     package static func * (left: Duration, right: Int) -> Duration { Duration(attoseconds: left.attoseconds * Int128(right)) }
 

@@ -1,8 +1,8 @@
-/// A set of unsigned numbers, kept as sorted, disjoint, non-adjacent closed ranges.
+/// A set of unsigned integers, stored as sorted, disjoint, non-adjacent closed ranges.
 ///
-/// Versions and sequence numbers are nearly always contiguous, so a set of a million is one range. Every
-/// operation costs the logarithm of the number of ranges plus the ranges it touches. (The standard library's
-/// `RangeSet` has half-open ranges, which cannot hold the largest number, and no gaps.)
+/// Versions and sequence numbers are nearly always contiguous, so a set of a million is usually one range. An operation costs the logarithm
+/// of the number of ranges, plus the ranges that it touches. The standard library's `RangeSet` does not fit: its half-open ranges cannot
+/// hold `UInt64.max`, and it cannot list gaps.
 public struct IntervalSet: Hashable, Sendable, CustomStringConvertible {
     public private(set) var ranges: [ClosedRange<UInt64>] = []
 

@@ -1,44 +1,46 @@
-/// Every bound of the protocol core, by name. Reaching one is measured (`Measurement.dropped`), never silent.
+/// The resource limits of the protocol. Whenever reaching one drops something, the node reports `Measurement.dropped`.
 public struct Limits: Hashable, Sendable {
-    /// Bytes of one datagram's payload. QUIC promises 1,200 bytes of UDP payload; its headers take about 40.
+    /// The maximum payload of a datagram. QUIC guarantees 1,200 bytes of UDP payload, and its headers take about 40.
     public var datagramBytes = 1_150
-    /// Bytes of row data that the store aims for in one chunk; a single larger cell makes a larger chunk.
+    /// The target size of a chunk's row data. A single larger cell makes a larger chunk.
     public var chunkBytes = 16 * 1_024
-    /// Bytes of one message or frame. Longer ones are refused unread.
+    /// The maximum size of a message or frame. Larger ones are rejected without being read.
     public var messageBytes = 16 * 1_024 * 1_024
-    /// Bytes of one value that a local transaction may write, so that its chunk fits a message.
+    /// The maximum size of a value that a local transaction may write, so that its chunk fits in a message.
     public var valueBytes = 15 * 1_024 * 1_024
-    /// Members that are remembered, the down ones included.
+    /// The maximum number of members tracked, including those that are down.
     public var members = 20_000
-    /// Members that are persisted, to find the cluster again after a restart: a sample of a larger cluster.
+    /// The maximum number of members persisted for rejoining after a restart. A larger cluster is sampled.
     public var savedMembers = 128
-    /// Probes that a node does for others at the same time. Beyond that it answers at once that it has no answer.
+    /// The maximum number of concurrent indirect probes for other members. Further requests get an immediate negative acknowledgement.
     public var relayedProbes = 1_024
-    /// Chunks that wait for the store. When full, further chunks are dropped and sync brings them later.
+    /// The maximum number of chunks in the apply queue. Further chunks are dropped, and sync fetches them later.
     public var pendingChunks = 20_000
-    /// Bytes of the chunks that wait for the store.
+    /// The maximum total size of the chunks in the apply queue.
     public var pendingBytes = 64 * 1_024 * 1_024
-    /// Chunks, and their bytes, kept to answer grafts.
+    /// The maximum number and total size of the chunks that are cached to answer grafts.
     public var cachedChunks = 4_096
     public var cachedBytes = 32 * 1_024 * 1_024
-    /// Chunk ids in one lazy announcement.
+    /// The maximum number of chunk IDs in one announcement.
     public var announcedChunks = 256
-    /// Announced chunks that are waited for.
+    /// The maximum number of announced chunks that the node waits for.
     public var missingChunks = 4_096
-    /// Sync sessions that a node serves, and that it runs itself, at the same time.
+    /// The maximum number of concurrent sync sessions as a server, and as a client.
     public var servedSessions = 3
     public var ownSessions = 2
-    /// Bytes of chunks that one sync request may bring.
+    /// The maximum size of the chunks in the response to one sync request.
     public var syncRequestBytes = 1_024 * 1_024
-    /// Version ranges in one sync request.
+    /// The maximum number of version ranges in one sync request.
     public var syncRequestRanges = 128
-    /// Chunks, and their bytes, that a node which catches up keeps back until they are whole together. What is more is merged as it comes.
+    /// The maximum number and total size of the chunks that a node holds back while catching up, so that it can merge them together. Beyond
+    /// this, chunks are merged as they arrive.
     public var heldChunks = 65_536
     public var heldBytes = 32 * 1_024 * 1_024
-    /// Versions, and the bytes of their chunks, that are kept for a schema to come. What comes beyond is refused, and sync brings it later.
+    /// The maximum number and total size of deferred versions, which wait for a schema change. Further ones are refused, and sync fetches
+    /// them later.
     public var waitingVersions = 4_096
     public var waitingBytes = 64 * 1_024 * 1_024
-    /// Chunks in one store operation.
+    /// The maximum number of chunks in one store operation.
     public var applyBatchChunks = 512
 
     public init() {}

@@ -1,9 +1,9 @@
-// How actors and chunks are found: a node does it several times for each chunk of each other node.
+// Fast lookups of actors and chunks. A node does several for each chunk that it receives.
 
 extension ActorID {
-    /// Where this actor stands among `count` ascending ones, or would be inserted.
+    /// The index of this actor among `count` ascending ones, or the index at which it would be inserted.
     ///
-    /// Actors are drawn at random, so an actor tells about where it stands, and each one that is met how far off that was.
+    /// Actor IDs are uniformly random, so this starts as an interpolation search and falls back to a binary search.
     @inlinable @inline(__always)
     package func position(among count: Int, _ actor: (Int) -> ActorID) -> Int {
         func places(_ distance: UInt64) -> Int { Int(distance.multipliedFullWidth(by: UInt64(count)).high) }
@@ -30,9 +30,9 @@ extension ActorID {
     }
 }
 
-// `Set` and `Dictionary` ask for `_rawHashValue`, whose default is SipHash, several times for each chunk. These keys are random
-// bytes or digests already, and those that are kept come from members. A member could choose names of chunks that collide whatever the
-// seed, so every set of those needs a bound.
+// `Set` and `Dictionary` call `_rawHashValue` several times per chunk, and its default is SipHash. These keys are already random bytes or
+// digests, and those that are stored come from authenticated members. A member could still choose chunk IDs that collide for every seed, so
+// every set of chunk IDs needs a size limit.
 
 extension ActorID {
     @inlinable
@@ -45,7 +45,7 @@ extension Fingerprint {
 }
 
 extension RandomAccessCollection where Index == Int {
-    /// The first index from which on `belongs` holds; the collection must be partitioned by it.
+    /// The first index at which `belongs` is true. The collection must be partitioned by that predicate.
     @inlinable
     package func partitioningIndex(where belongs: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)

@@ -1,6 +1,6 @@
-/// First in, first out, on an array whose front is given back in strides. Position 0 is the next to leave.
+/// A FIFO queue backed by an array, whose consumed front is reclaimed in batches. Position 0 is the next element to leave.
 ///
-/// Its members are inlinable because the hot paths of other modules are made of them.
+/// Its members are inlinable because other modules use it on hot paths.
 public struct Queue<Element>: RandomAccessCollection {
     @usableFromInline var elements: [Element?] = []
     @usableFromInline var head = 0
@@ -10,20 +10,20 @@ public struct Queue<Element>: RandomAccessCollection {
     @inlinable public var startIndex: Int { 0 }
     @inlinable public var endIndex: Int { elements.count - head }
     @inlinable public subscript(position: Int) -> Element {
-        guard position >= 0, let element = elements[head + position] else { preconditionFailure("a queue has no element there") }
+        guard position >= 0, let element = elements[head + position] else { preconditionFailure("queue index out of range") }
         return element
     }
 
     @inlinable public mutating func append(_ element: Element) { elements.append(element) }
 
-    /// Takes the first element; nil when there is none.
+    /// Removes and returns the first element; nil if the queue is empty.
     @inlinable @discardableResult
     public mutating func popFirst() -> Element? {
         guard head < elements.count else { return nil }
         let element = elements[head]
         elements[head] = nil
         head += 1
-        // Moving the rest only once half is empty makes each element move once on average.
+        // Compacting only when half of the array is consumed moves each element once on average.
         if head == elements.count {
             elements.removeAll(keepingCapacity: elements.capacity <= 64)
             head = 0
@@ -34,7 +34,7 @@ public struct Queue<Element>: RandomAccessCollection {
         return element
     }
 
-    /// Takes an element out of the middle, which moves those behind it.
+    /// Removes the element at `position`, moving those after it.
     @inlinable @discardableResult
     public mutating func remove(at position: Int) -> Element {
         let element = self[position]
@@ -48,10 +48,11 @@ public struct Queue<Element>: RandomAccessCollection {
 extension Queue: Sendable where Element: Sendable {}
 
 extension Array {
-    /// Takes the elements out in order. Each is moved, where a loop would copy it and `removeAll` then destroy it.
+    /// Removes the elements in order and passes each to `body`. Elements are moved; a loop followed by `removeAll` would copy and then
+    /// destroy each.
     @inlinable @inline(__always)
     package mutating func drain(_ body: (Element) throws -> Void) rethrows {
-        // An array would copy what it swaps.
+        // `Array.reverse` would copy the elements that it swaps.
         if count > 1 { withUnsafeMutableBufferPointer { $0.reverse() } }
         while let element = popLast() { try body(element) }
     }

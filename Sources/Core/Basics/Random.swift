@@ -1,7 +1,7 @@
-/// A seeded random stream: xoshiro256** (Blackman and Vigna, 2018), seeded through SplitMix64.
+/// A seeded pseudorandom stream: xoshiro256** (Blackman and Vigna, 2018), seeded through SplitMix64.
 ///
-/// Every purpose draws from a stream of its own, forked by name, so that a new consumer does not reshuffle the
-/// others. The bounded draws are our own, because those of the standard library may change between releases.
+/// Each purpose forks its own stream by name, so adding a consumer does not change the numbers that the others get. Bounded values are
+/// computed here because the standard library's algorithms may change between releases.
 public struct Random: RandomNumberGenerator, Sendable {
     @usableFromInline var state: (UInt64, UInt64, UInt64, UInt64)
 
@@ -10,7 +10,7 @@ public struct Random: RandomNumberGenerator, Sendable {
         state = (splitMix(&mixer), splitMix(&mixer), splitMix(&mixer), splitMix(&mixer))
     }
 
-    /// An independent stream, a function of this stream's present state and of `name` alone. Does not advance this one.
+    /// Returns an independent stream that depends only on this stream's current state and on `name`. Does not advance this stream.
     public func fork(_ name: String) -> Random {
         var hash = Fingerprint.Hasher(seed: state.0 ^ state.2.rotated(by: 32))
         hash.combine(state.1)
@@ -19,7 +19,7 @@ public struct Random: RandomNumberGenerator, Sendable {
         return Random(seed: hash.finish().low)
     }
 
-    /// As `fork(_:)`, for the `index`-th of several like streams.
+    /// Like `fork(_:)`, for one of several numbered streams.
     public func fork(_ name: String, _ index: UInt64) -> Random { fork("\(name)#\(index)") }
 
     @inlinable
@@ -38,7 +38,7 @@ public struct Random: RandomNumberGenerator, Sendable {
     /// Uniform in `0..<bound` (Lemire's method with rejection). `bound` must be positive.
     @inlinable
     public mutating func below(_ bound: UInt64) -> UInt64 {
-        precondition(bound > 0, "a draw needs a positive bound")
+        precondition(bound > 0, "the bound of a random number must be positive")
         var product = next().multipliedFullWidth(by: bound)
         if product.low < bound {
             let threshold = (0 &- bound) % bound
@@ -59,11 +59,11 @@ public struct Random: RandomNumberGenerator, Sendable {
         return .nanoseconds(low + Int64(below(width + 1)))
     }
 
-    /// True in `partsPerMillion` of a million draws.
+    /// Returns true with a probability of `partsPerMillion` in a million.
     @inlinable
     public mutating func chance(partsPerMillion: UInt32) -> Bool { below(1_000_000) < UInt64(partsPerMillion) }
 
-    /// An element drawn uniformly; nil when empty.
+    /// Returns a uniformly chosen element; nil if the collection is empty.
     @inlinable
     public mutating func element<C: RandomAccessCollection>(of collection: C) -> C.Element? {
         collection.isEmpty ? nil : collection[collection.index(collection.startIndex, offsetBy: below(collection.count))]

@@ -1,8 +1,8 @@
-/// Values by key, in ascending order of their keys: for a few entries, most of which are added at the end.
+/// A dictionary that iterates in ascending key order, and so deterministically. It suits few entries, or entries that are mostly appended.
 ///
-/// Looking up takes a binary search; inserting and removing in the middle moves what follows.
+/// A lookup is a binary search. Inserting or removing in the middle moves the entries that follow.
 public struct SortedDictionary<Key: Comparable, Value> {
-    /// In ascending order, without repetition.
+    /// In ascending order, without duplicates.
     @inlinable public var keys: [Key] { storedKeys }
     /// In the order of `keys`.
     @inlinable public var values: [Value] { storedValues }
@@ -35,7 +35,7 @@ public struct SortedDictionary<Key: Comparable, Value> {
         }
     }
 
-    /// Changes the value under `key` in place; `initial` is put there first when there is none.
+    /// Mutates the value under `key` in place, inserting `initial` first if there is none.
     @inlinable
     package mutating func update<Result>(_ key: Key, initial: @autoclosure () -> Value, _ body: (inout Value) -> Result) -> Result {
         let index = storedKeys.partitioningIndex { $0 >= key }

@@ -1,12 +1,12 @@
-/// A member as this node sees it.
+/// This node's view of one cluster member: its identity and its SWIM state.
 public struct Member: Hashable, Sendable {
     public var record: MemberRecord
-    /// Raised by the member itself, and by nobody else, to say that news about it is wrong.
+    /// SWIM's incarnation number. Only the member itself raises it, to refute a claim about it.
     public var incarnation: UInt64
     public var state: State
-    /// Smoothed round-trip time of probes; nil before the first answer.
+    /// The smoothed round-trip time of probes; nil before the first acknowledgement.
     public var roundTrip: Duration?
-    /// What the present run of the member says about itself. Empty until that is known here, and for builds that say nothing.
+    /// What the member's current process advertises. Empty until the attributes arrive, and for releases that have none.
     public var attributes: MemberAttributes
 
     public init(
@@ -19,25 +19,25 @@ public struct Member: Hashable, Sendable {
         self.attributes = attributes
     }
 
-    /// A member that says nothing about itself.
+    /// Creates a member without attributes.
     public init(record: MemberRecord, incarnation: UInt64, state: State, roundTrip: Duration? = nil) {
         self.init(record: record, incarnation: incarnation, state: state, roundTrip: roundTrip, attributes: MemberAttributes())
     }
 
-    /// In the order of precedence: of two claims about the same generation and incarnation the later case wins.
+    /// In order of precedence: of two claims with the same generation and incarnation, the later case wins.
     public enum State: UInt8, Hashable, Sendable, CaseIterable, Comparable {
         case alive
-        /// A probe of it failed; it has some seconds to object.
+        /// A probe of the member failed. It has a few seconds to refute the suspicion.
         case suspect
-        /// It did not object. It can still come back, by objecting later.
+        /// The member did not refute in time. It can still return by refuting later.
         case down
-        /// It said goodbye.
+        /// The member left gracefully.
         case left
 
         @inlinable
         public static func < (left: State, right: State) -> Bool { left.rawValue < right.rawValue }
 
-        /// True while the member takes part: it is sent broadcasts and synced with.
+        /// True for alive and suspect members, which are called *present*. They take part in broadcast and sync.
         @inlinable
         public var isPresent: Bool {
             switch self {

@@ -1,11 +1,11 @@
-/// What a member says about itself beside its address: its host's name, its region, and whatever later builds add.
+/// The metadata that a member advertises: its host name, its region, its features, and whatever newer releases add.
 ///
-/// Fields by number, kept as the bytes that they travel as. Whoever does not know a number passes the field on as it came, so a new one
-/// needs no new wire version: see `docs/reference/wire-format.md`. No fields at all means that nothing is known.
+/// The fields are numbered and are stored in their wire encoding. A node forwards unknown fields unchanged, so a new field needs no new
+/// wire version (`docs/reference/wire-format.md`). Empty attributes mean that nothing is known.
 public struct MemberAttributes: Hashable, Sendable {
-    /// Bytes that all fields of a member may have together. A part of the wire format: what is longer is ignored by everybody.
+    /// The maximum size of all fields together. This is part of the wire format: every node ignores longer attributes.
     public static let byteLimit = 256
-    /// Bytes that one text may have when `init(host:region:)` takes it.
+    /// The maximum size of a text passed to `init(host:region:features:)`.
     public static let textLimit = 64
 
     /// The number of a field.
@@ -15,15 +15,15 @@ public struct MemberAttributes: Hashable, Sendable {
 
         /// The name of the host, in UTF-8.
         public static let host = Key(rawValue: 1)
-        /// The region in which the host is, in UTF-8.
+        /// The host's region, in UTF-8.
         public static let region = Key(rawValue: 2)
-        /// `MemberFeatures`, least significant byte first, without zeros at the end.
+        /// `MemberFeatures`, least significant byte first, without trailing zeros.
         public static let features = Key(rawValue: 3)
         /// `MemberLife`: four varints, and two for each home.
         public static let life = Key(rawValue: 4)
         /// `FormerIdentity`: an actor and two varints.
         public static let former = Key(rawValue: 5)
-        /// The hash of the region that a member has found to be its own, where nobody named one: a `u64`.
+        /// The hash of the region that a member without a configured region has detected: a `u64`.
         package static let foundRegion = Key(rawValue: 6)
     }
 
@@ -33,7 +33,7 @@ public struct MemberAttributes: Hashable, Sendable {
     /// No fields.
     public init() {}
 
-    /// Texts are cut behind the last whole character within `textLimit` bytes; nil and empty ones are left out.
+    /// Truncates each text to `textLimit` bytes at a character boundary. Nil and empty texts are omitted.
     public init(host: String? = nil, region: String? = nil, features: MemberFeatures = []) {
         var writer = ByteWriter()
         for (key, text) in [(Key.host, host), (Key.region, region)] {
@@ -45,14 +45,14 @@ public struct MemberAttributes: Hashable, Sendable {
         bytes = writer.bytes
     }
 
-    /// - Throws: when the bytes are no fields in ascending order, or more than `byteLimit`.
+    /// - Throws: if the bytes are not fields in ascending order, or exceed `byteLimit`.
     public init(bytes: ArraySlice<UInt8>) throws(MalformedInput) {
-        guard bytes.count <= Self.byteLimit else { throw MalformedInput("attributes of \(bytes.count) bytes: over \(Self.byteLimit)") }
+        guard bytes.count <= Self.byteLimit else { throw MalformedInput("attributes of \(bytes.count) bytes exceed the limit of \(Self.byteLimit)") }
         var reader = ByteReader(bytes)
         var last: UInt64?
         while !reader.isAtEnd {
             let number = try reader.readVarint()
-            if let last, number <= last { throw MalformedInput("attribute \(number) stands behind \(last)") }
+            if let last, number <= last { throw MalformedInput("attribute \(number) is out of order after \(last)") }
             last = number
             _ = try reader.readBytes()
         }
@@ -62,7 +62,7 @@ public struct MemberAttributes: Hashable, Sendable {
     @inlinable
     public var isEmpty: Bool { bytes.isEmpty }
 
-    /// Whether these are the bytes that somebody tells. Eight at a time: every list tells those of every member.
+    /// Compares with received bytes, eight at a time, because every member list repeats the attributes of every member.
     package func isSame(as told: ArraySlice<UInt8>) -> Bool {
         guard bytes.count == told.count else { return false }
         return bytes.withUnsafeBytes { known in
@@ -85,27 +85,27 @@ public struct MemberAttributes: Hashable, Sendable {
         }
     }
 
-    /// The content of a field, known to this build or not; nil when the member does not say it.
+    /// The content of a field, whether or not this release knows it; nil if the field is absent.
     public subscript(key: Key) -> ArraySlice<UInt8>? {
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
-            // They were read before.
+            // The bytes were validated on creation.
             guard let number = try? reader.readVarint(), let content = try? reader.readBytes() else { return nil }
             if number == key.rawValue { return content }
         }
         return nil
     }
 
-    /// The name of the member's host; nil when it does not say, or says no text.
+    /// The member's host name; nil if it is absent or not UTF-8.
     public var host: String? { text(.host) }
 
-    /// The member's region; nil when it does not say, or says no text.
+    /// The member's region; nil if it is absent or not UTF-8.
     public var region: String? { text(.region) }
 
-    /// What the member's build can do beyond what every build can.
+    /// The optional protocol features that the member supports.
     public var features: MemberFeatures { self[.features].map(MemberFeatures.init(bytes:)) ?? [] }
 
-    /// What tells the member's process from one that runs on a copy of its database; nil when it does not say.
+    /// Distinguishes the member's process from one that runs on a clone of its database; nil if absent.
     public var life: MemberLife? {
         guard let content = self[.life] else { return nil }
         var reader = ByteReader(content)
@@ -119,7 +119,7 @@ public struct MemberAttributes: Hashable, Sendable {
         return MemberLife(startedAt: startedAt, floor: floor, homeFloor: homeFloor, head: head, homes: homes)
     }
 
-    /// Whose copy the member's database was; nil when it was none, or the member does not say.
+    /// The actor that the member's database was cloned from; nil if it is not a clone or does not advertise this.
     public var former: FormerIdentity? {
         guard let content = self[.former] else { return nil }
         var reader = ByteReader(content)
@@ -129,7 +129,7 @@ public struct MemberAttributes: Hashable, Sendable {
         return FormerIdentity(actor: actor, floor: floor, startedAt: startedAt)
     }
 
-    /// The same with a life, and with what was before it, behind all fields that this build knows.
+    /// Returns the attributes with `life` and `former` appended after all other fields that this release knows.
     public func with(_ life: MemberLife, former: FormerIdentity? = nil) -> MemberAttributes {
         var content = ByteWriter()
         let homes = life.homes.suffix(MemberLife.homeLimit).flatMap { [$0.name, $0.floor] }
@@ -146,12 +146,12 @@ public struct MemberAttributes: Hashable, Sendable {
         return (try? MemberAttributes(bytes: bytes[...] + writer.bytes)) ?? self
     }
 
-    /// The same with these features besides those that it has; as it is when that would exceed `byteLimit`.
+    /// Returns the attributes with these features added, or unchanged if that would exceed `byteLimit`.
     package func with(features more: MemberFeatures) -> MemberAttributes {
         features.isSuperset(of: more) ? self : with(.features, features.union(more).bytes)
     }
 
-    /// The same with another content in one field; as it is when that would exceed `byteLimit`.
+    /// Returns the attributes with one field replaced, or unchanged if that would exceed `byteLimit`.
     package func with(_ key: Key, _ content: [UInt8]) -> MemberAttributes {
         var fields = [(number: key.rawValue, content: content[...])]
         var reader = ByteReader(bytes)
@@ -173,13 +173,13 @@ public struct MemberAttributes: Hashable, Sendable {
     }
 }
 
-/// An identity that a database had as a copy of another one, and has given up. Whoever kept it learns by this that there was a copy, also
-/// when the two have hardly met.
+/// An actor ID that a cloned database has given up. The clone advertises it, so that the node which kept the ID learns of the clone even if
+/// the two hardly communicated.
 public struct FormerIdentity: Hashable, Sendable {
     public var actor: ActorID
-    /// Versions above this one were written by both.
+    /// Both nodes wrote versions above this number.
     public var floor: UInt64
-    /// When the process was started that gave the identity up, in milliseconds since 1970. Tells this copy from others.
+    /// The start time, in milliseconds since 1970, of the process that gave up the ID. It distinguishes this clone from others.
     public var startedAt: UInt64
 
     public init(actor: ActorID, floor: UInt64, startedAt: UInt64) {

@@ -1,8 +1,8 @@
-/// What queries are to see of the members from now on: rows of `__patina_members`.
+/// An update of `__patina_members`, the table that shows the cluster's members to SQL queries.
 public struct MemberChanges: Hashable, Sendable {
-    /// Members that are remembered no longer. Goes before `rows`: who was forgotten may be back.
+    /// The members to delete. Apply this before `rows`, because a forgotten member may have returned.
     public var forgotten: [ActorID]
-    /// Each member once.
+    /// The members to insert or update, each once.
     public var rows: [Row]
 
     public init(forgotten: [ActorID] = [], rows: [Row] = []) {
@@ -10,11 +10,11 @@ public struct MemberChanges: Hashable, Sendable {
         self.rows = rows
     }
 
-    /// A member as a query sees it.
+    /// One row of the table.
     public struct Row: Hashable, Sendable {
         public var record: MemberRecord
         public var state: Member.State
-        /// Empty: nothing is known of those of its present run.
+        /// Empty if the attributes of the member's current process are not known.
         public var attributes: MemberAttributes
         /// The class of its round-trip time, 0 to 5; nil before the first measurement.
         public var roundTripClass: Int?
@@ -27,7 +27,7 @@ public struct MemberChanges: Hashable, Sendable {
         }
     }
 
-    /// Puts later changes behind these, and keeps of each member the last.
+    /// Appends later changes, keeping only the last change of each member.
     public mutating func append(_ later: MemberChanges) {
         let known = Set(later.rows.map(\.record.actor) + later.forgotten)
         forgotten.removeAll { known.contains($0) }

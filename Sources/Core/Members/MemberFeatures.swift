@@ -1,27 +1,28 @@
-/// Things that some builds can do and others cannot, so that two that can do one may use it: `docs/reference/wire-format.md`, "Attributes".
+/// The optional protocol features that a member supports. Two members use a feature only if both advertise it
+/// (`docs/reference/wire-format.md`, "Attributes").
 public struct MemberFeatures: OptionSet, Hashable, Sendable {
     public let rawValue: UInt64
 
     @inlinable
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// Passes chunks on by the routes that they carry.
+    /// Forwards chunks according to their routes.
     @inlinable package static var routes: MemberFeatures { MemberFeatures(rawValue: 1 << 0) }
-    /// Reads packed lists of members.
+    /// Reads packed member lists.
     @inlinable package static var packedLists: MemberFeatures { MemberFeatures(rawValue: 1 << 1) }
-    /// Finds the actors in which two ledgers differ by sketches.
+    /// Uses sketches to find the actors in which two ledgers differ.
     @inlinable package static var sketches: MemberFeatures { MemberFeatures(rawValue: 1 << 2) }
-    /// Reads what is compressed.
+    /// Reads compressed messages.
     @inlinable package static var compression: MemberFeatures { MemberFeatures(rawValue: 1 << 3) }
     /// Sends and receives snapshots. The engine sets this, because its store has to carry out each `CopyTask`.
     @inlinable package static var copies: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
     /// Tells how it is, and knows it of the others. For an engine that sends `NodeCommand.report`.
     @inlinable package static var conditions: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
 
-    /// What the machines of this build can do, whichever engine runs them.
+    /// The features that this release's state machines support with any engine.
     package static let core: MemberFeatures = [.routes, .packedLists, .sketches]
 
-    /// Bits above the 64th are of builds that this one cannot talk to about them.
+    /// Bits beyond the 64th belong to newer releases and are ignored.
     package init(bytes: ArraySlice<UInt8>) {
         var value: UInt64 = 0
         for (index, byte) in bytes.prefix(8).enumerated() { value |= UInt64(byte) << UInt64(8 * index) }

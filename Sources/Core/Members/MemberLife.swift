@@ -1,13 +1,14 @@
-/// What tells a process from another one that runs on a copy of its database.
+/// Describes one process run of a member: when it started, and which version numbers it may use. Two processes that share an actor ID,
+/// because a database was cloned, compare these to find where their histories diverged.
 public struct MemberLife: Hashable, Sendable {
-    /// Places that are remembered; those before them are forgotten.
+    /// The number of locations kept. Older ones are dropped.
     public static let homeLimit = 4
 
-    /// A file on a host where the database was.
+    /// A location of the database: one file on one host.
     public struct Home: Hashable, Sendable {
-        /// Tells this place from others, mostly: 21 bits of a hash.
+        /// 21 bits of a hash, which usually distinguish this location from others.
         public var name: UInt64
-        /// The first process there gave out version numbers above this one.
+        /// The first process at this location used version numbers above this one.
         public var floor: UInt64
 
         public init(name: UInt64, floor: UInt64) {
@@ -18,16 +19,16 @@ public struct MemberLife: Hashable, Sendable {
 
     /// Milliseconds since 1970.
     public var startedAt: UInt64
-    /// The process gives out version numbers above this one.
+    /// The process uses version numbers above this one.
     public var floor: UInt64
-    /// The highest version of its own that the process found when it started. Numbers between this one and `floor` were skipped.
+    /// The highest own version that the process found at its start. The numbers after it, up to `floor`, were skipped.
     public var head: UInt64
-    /// The same as `floor` of the first process on this host and file.
+    /// The `floor` of the first process on this host and file.
     public var homeFloor: UInt64
-    /// Where the database was, where it is now last. Empty when the member's build does not say.
+    /// The database's locations, the current one last. Empty for releases that do not advertise them.
     public var homes: [Home]
 
-    /// - Parameter head: nil when the member's build does not say.
+    /// - Parameter head: nil for releases that do not advertise it.
     public init(startedAt: UInt64, floor: UInt64, homeFloor: UInt64, head: UInt64? = nil, homes: [Home] = []) {
         self.startedAt = startedAt
         self.floor = floor
@@ -36,17 +37,18 @@ public struct MemberLife: Hashable, Sendable {
         self.homes = homes
     }
 
-    /// Versions above this one were written since the copy was made, by either of the two, or by a third one that both are copies of.
+    /// The version at which the two histories diverged. Later versions were written after the cloning, by one of the two or by a common
+    /// ancestor.
     public func floorSinceCopy(_ twin: MemberLife) -> UInt64 {
         guard !homes.isEmpty, !twin.homes.isEmpty else {
             return homeFloor == twin.homeFloor ? min(floor, twin.floor) : max(homeFloor, twin.homeFloor)
         }
-        // Each went its own way from the last place that both have been at. Of an original and its copy only one has gone on.
+        // The histories diverge after the last common location. Of an original and its clone, only the clone has moved on from there.
         let common = homes.last { twin.homes.contains($0) }
         let next = [homes, twin.homes].compactMap { path in
             path[(common.flatMap { path.lastIndex(of: $0) }.map { $0 + 1 } ?? 0)...].first?.floor
         }
-        // Neither has: a block device was copied, with the host's name.
+        // If neither has moved, a block device was cloned together with the host name.
         return next.min() ?? min(floor, twin.floor)
     }
 }

@@ -1,8 +1,9 @@
-/// A persisted member.
+/// The identity and address of one run of a member. The generation rises with every restart, so a new run overrides what the cluster
+/// believed about the previous one.
 public struct MemberRecord: Hashable, Sendable {
     public var actor: ActorID
     public var generation: UInt64
-    // Last, because what stands behind a record in a table uses the rest of its last word.
+    // Declared last, so that the next field of a containing struct can use the padding after the port.
     public var address: Address
 
     @inlinable
@@ -19,6 +20,6 @@ public struct MemberRecord: Hashable, Sendable {
 }
 
 extension ActorID {
-    /// Stands for members that there should be and that were never met, among those that are missing. No node has it.
+    /// A placeholder, in a list of missing members, for expected members that this node has never seen. No node has this ID.
     public static let unmet = ActorID(high: 0, low: 0)
 }

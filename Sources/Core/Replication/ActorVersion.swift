@@ -1,4 +1,4 @@
-/// A version of an actor.
+/// Identifies one transaction in the cluster: the actor that wrote it, and its version number.
 public struct ActorVersion: Hashable, Sendable {
     public var actor: ActorID
     public var version: UInt64

@@ -1,7 +1,4 @@
-/// The compact form that changesets and clock records share for the numbers of a few cells of one row.
-///
-/// A transaction mostly writes neighbouring columns with equal column versions and consecutive sequence numbers, so each of the
-/// three lists has a short form, chosen by the low three bits of the run's head (`docs/reference/wire-format.md`).
+/// The column index, column version and sequence number of one written cell.
 public struct CellNumbers: Hashable, Sendable {
     public var column: Int
     public var columnVersion: UInt64
@@ -16,10 +13,10 @@ public struct CellNumbers: Hashable, Sendable {
 }
 
 public enum CellRun {
-    /// Sequence numbers stay below this, so that adding one never overflows.
+    /// Sequence numbers stay below this limit, so adding one never overflows.
     public static let counterLimit: UInt64 = 1 << 56
-    /// The highest column version and causal length that a row may have. An even number, so that a row which has reached it can still be
-    /// deleted. Nobody gets there by writing; a peer may say so. Nodes refuse a higher one, their own included.
+    /// The highest column version and causal length that a row may have. It is even, so a row that has reached it can still be deleted.
+    /// Normal writes never get there, but a peer may claim such a value. Nodes refuse higher values, including their own.
     public static let versionLimit: UInt64 = 1 << 55
 
     /// Appends `head, columns, column versions, sequence numbers`.
@@ -64,12 +61,12 @@ public enum CellRun {
         appendVarint(sequence, to: &bytes)
     }
 
-    /// Reads a run. Columns lie below `columnLimit` and are distinct when they are consecutive; the caller checks others.
+    /// Reads a run. The columns are below `columnLimit`. Consecutive columns are distinct; the caller checks other lists for duplicates.
     public static func read(columnLimit: Int, from reader: inout ByteReader, into cells: inout [CellNumbers]) throws(MalformedInput) {
         try read(try reader.readVarint(), columnLimit: columnLimit, from: &reader, into: &cells)
     }
 
-    /// As above, with the run's head read already.
+    /// Reads a run whose head has already been read.
     public static func read(_ head: UInt64, columnLimit: Int, from reader: inout ByteReader, into cells: inout [CellNumbers])
         throws(MalformedInput)
     {
@@ -115,7 +112,7 @@ public enum CellRun {
     }
 }
 
-/// LEB128, as `ByteWriter.writeVarint`, onto a plain array.
+/// Appends a LEB128 varint to a plain array, like `ByteWriter.writeVarint`.
 @inlinable
 public func appendVarint(_ value: UInt64, to bytes: inout [UInt8]) {
     var rest = value

@@ -1,11 +1,11 @@
-/// The body of a chunk as bytes: `docs/reference/wire-format.md`.
+/// Encodes and decodes a `Changeset`, the body of a chunk (`docs/reference/wire-format.md`).
 public enum ChangesetCodec {
     /// The first byte of a body. A reader that does not know it refuses the body.
     public static let format: UInt8 = 1
 
-    /// The field behind the rows that names what was omitted.
+    /// The trailing field that lists `Changeset.omitted`.
     static let omittedField: UInt64 = 16
-    /// One such field for each table whose primary key has several columns names them.
+    /// The trailing field that names the columns of a composite primary key; one for each such table.
     static let keyField: UInt64 = 17
 
     public static func encode(_ changeset: Changeset) -> [UInt8] {
@@ -37,9 +37,9 @@ public enum ChangesetCodec {
         return writer.finish()
     }
 
-    /// Reads a body. What it returns is consistent: every index lies in its list, names and the cells of a row are distinct,
-    /// a deletion has a sentinel and no cells, any other row has a sentinel or a cell. Behind the last row come fields, each with a
-    /// number and a length; unknown ones, and bytes that are no field, are those of a later version and are skipped.
+    /// Decodes and validates a body. In the result every index is in range, names and the cells of a row are distinct, a deletion has a
+    /// sentinel and no cells, and any other row has a sentinel or a cell. The rows are followed by numbered, length-prefixed fields.
+    /// Unknown fields and other trailing bytes belong to a newer release and are skipped.
     public static func decode(_ bytes: [UInt8]) throws(MalformedInput) -> Changeset {
         var reader = ByteReader(bytes)
         let format = try reader.readByte()
@@ -48,7 +48,7 @@ public enum ChangesetCodec {
         changeset.tables = try readTables(&reader)
         let rowCount = try reader.readCount(limit: reader.remaining, of: "number of rows")
         var rows = RowReader(tables: changeset.tables)
-        // A lying count must not take memory that the body cannot fill.
+        // A false count must not allocate more memory than the body can fill.
         changeset.rows.reserveCapacity(min(rowCount, 4_096))
         for _ in 0..<rowCount { changeset.rows.append(try rows.read(&reader)) }
         while !reader.isAtEnd {
@@ -98,11 +98,11 @@ public enum ChangesetCodec {
     }
 }
 
-/// Reads rows, with buffers that live from row to row.
+/// Decodes the rows of a changeset, reusing its buffers from row to row.
 private struct RowReader {
     let tables: [Changeset.Table]
     private var numbers: [CellNumbers] = []
-    /// For each column the last row that wrote it, to find a column that is written twice.
+    /// For each column, the last row that wrote it. This detects a column that a row writes twice.
     private var lastRow: [Int]
     private var row = 0
 

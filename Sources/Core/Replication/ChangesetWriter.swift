@@ -1,6 +1,6 @@
-/// Builds the body of a chunk row by row (`docs/reference/wire-format.md`), from values that are encoded already.
+/// Builds the body of a chunk row by row from values that are already encoded (`docs/reference/wire-format.md`).
 public struct ChangesetWriter: Sendable {
-    /// The description of a table: its name, and so far its columns, as they travel.
+    /// A table's name and the columns added so far, in wire encoding.
     private struct Description {
         let name: [UInt8]
         var columns: [UInt8]
@@ -13,16 +13,16 @@ public struct ChangesetWriter: Sendable {
     private var rows: [UInt8] = []
     private var rowCount = 0
     private var headerBytes = 0
-    /// What a row takes beside its key, cells and values, at most but for very large numbers.
+    /// An upper bound on a row's size without its key, cells and values, unless its numbers are very large.
     private static let rowBytes = 24
 
     public init() {}
 
     public var isEmpty: Bool { rowCount == 0 }
-    /// About how long the body is so far.
+    /// The approximate size of the body so far.
     public var byteCount: Int { rows.count + headerBytes + 4 }
 
-    /// What whoever writes the body has dropped, and cells of which may be missing in it.
+    /// The tables and columns that the writing node has dropped, whose cells may be missing from the body.
     public var omitted: [Changeset.Table] = []
 
     /// Adds a table and returns its index in the body. Names must not repeat.
@@ -36,7 +36,7 @@ public struct ChangesetWriter: Sendable {
         addColumn(encodedName: Self.encodedName(name), table: table)
     }
 
-    /// A name as it travels, for whoever adds it to many bodies.
+    /// Encodes a name, for callers that add it to many bodies.
     public static func encodedName(_ name: String) -> [UInt8] {
         var bytes: [UInt8] = []
         appendVarint(UInt64(name.utf8.count), to: &bytes)
@@ -44,7 +44,7 @@ public struct ChangesetWriter: Sendable {
         return bytes
     }
 
-    /// The names of the columns of a primary key as they travel; nothing for a key of one column, which needs none.
+    /// Encodes the column names of a primary key. A single-column key needs none, so the result is then empty.
     public static func encodedKey(_ names: [String]) -> [UInt8] {
         guard names.count > 1 else { return [] }
         var bytes: [UInt8] = []
@@ -53,7 +53,7 @@ public struct ChangesetWriter: Sendable {
         return bytes
     }
 
-    /// The field that names the columns of a key, as it stands at the end of a body; `table` is the index there.
+    /// Encodes the trailing field that names a key's columns. `table` is the table's index in the body.
     public static func keyField(_ encodedKey: [UInt8], table: Int = 0) -> [UInt8] {
         guard !encodedKey.isEmpty else { return [] }
         var (field, content): ([UInt8], [UInt8]) = ([], [])
@@ -64,7 +64,7 @@ public struct ChangesetWriter: Sendable {
         return field + content
     }
 
-    /// As `addTable(named:keys:)`, together with columns, whose encoded names follow each other in `encodedColumns`.
+    /// Like `addTable(named:keys:)`, and also adds the columns whose encoded names are concatenated in `encodedColumns`.
     public mutating func addTable(
         encodedName name: [UInt8], encodedKey: [UInt8], encodedColumns: [UInt8] = [], columnCount: Int = 0
     ) -> Int {
@@ -87,7 +87,7 @@ public struct ChangesetWriter: Sendable {
         cells: UnsafeBufferPointer<CellNumbers>, values: UnsafeRawBufferPointer
     ) {
         rowCount += 1
-        // Of a body of one row at once as much as it needs.
+        // Reserve enough for a body of one row in a single allocation.
         if rows.isEmpty { rows.reserveCapacity(Self.rowBytes + key.count + 3 * cells.count + values.count) }
         let sentinelDiffers = sentinel.map { $0.columnVersion != causalLength } ?? false
         let flags =
@@ -122,14 +122,14 @@ public struct ChangesetWriter: Sendable {
         rows.append(contentsOf: values)
     }
 
-    /// The body of a chunk with a single cell, as adding it to an empty writer would make it: what most transactions of one statement are.
-    /// - Parameter keyField: as `keyField` returns it.
+    /// A fast path for the most common transaction: returns the same body as adding a single cell to an empty writer.
+    /// - Parameter keyField: the result of `keyField(_:table:)`.
     public static func body(
         encodedTable name: [UInt8], keyField: [UInt8], encodedColumn column: [UInt8], key: UnsafeRawBufferPointer, causalLength: UInt64,
         columnVersion: UInt64,
         sequence: UInt64, value: UnsafeRawBufferPointer
     ) -> [UInt8] {
-        // Five single bytes and six numbers beside the names, the key and the value.
+        // Five single bytes and six varints, in addition to the names, the key and the value.
         let limit = 5 + 6 * longestVarint + name.count + column.count + key.count + value.count + keyField.count
         return Array(unsafeUninitializedCapacity: limit) { memory, count in
             func append(_ byte: UInt8) {
@@ -201,7 +201,7 @@ public struct ChangesetWriter: Sendable {
     }
 }
 
-/// The low three bits of a row's head say which optional fields follow.
+/// The low three bits of an encoded row's head, which say which optional fields follow.
 enum RowFlags {
     /// A causal length other than 1.
     static let causalLength: UInt64 = 1

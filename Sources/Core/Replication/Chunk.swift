@@ -1,13 +1,13 @@
-/// A piece of one transaction as it travels: the cells with sequence numbers `sequences` of version `version` of `actor`.
+/// The unit of replication: the cells of one transaction (a *version*) whose sequence numbers lie in a range.
 ///
-/// A transaction that fits a message is one chunk with `sequences == 0...lastSequence`. The body is the encoding of
-/// `RowChange`s by `ChangesetCodec`; the store opens it, and everything else forwards it as it came. A chunk may hold
-/// fewer cells than its range says, even none: cells that later versions have overwritten need not travel any more.
+/// A transaction that fits in a message is a single chunk with `sequences == 0...lastSequence`. The body is a `Changeset` encoded by
+/// `ChangesetCodec`. Only the store decodes it; everything else forwards it unchanged. A chunk may hold fewer cells than its range
+/// suggests, or none, because cells that later versions have overwritten are not sent.
 public struct Chunk: Hashable, Sendable {
     public var id: ChunkID
     public var timestamp: HybridTimestamp
     public var body: [UInt8]
-    /// What a peer says that reads the chunk from its database; of no meaning in a chunk that comes from its writer.
+    /// Set by a peer that reads the chunk from its database. It has no meaning in a chunk that comes straight from its writer.
     public var ties: ChunkTies
 
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8], ties: ChunkTies = .none) {
@@ -21,17 +21,18 @@ public struct Chunk: Hashable, Sendable {
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8]) { self.init(id: id, timestamp: timestamp, body: body, ties: .none) }
 }
 
-/// What the rows of a chunk have to do with other versions: `docs/internals/merging.md`, "Catching up".
+/// How the rows of a chunk depend on other versions (`docs/internals/merging.md`, "Catching up").
 public enum ChunkTies: UInt8, Hashable, Sendable {
-    /// Nothing: rows that the version inserted, and that nobody has changed since.
+    /// The version inserted its rows, and no other version has changed them.
     case none = 0
-    /// Others have written the same rows. Everything of the version is there.
+    /// Other versions have written the same rows, but the chunk still has all its cells.
     case shared = 1
-    /// Something was left out that later versions have overwritten. The chunk is whole only together with those.
+    /// Cells that later versions overwrote were left out. The chunk is consistent only together with those versions.
     case reduced = 2
 }
 
-/// What a chunk is a piece of. Versions count from 1 for each actor, sequence numbers from 0 for each version.
+/// Identifies a chunk by actor, version and range of sequence numbers. Each actor's versions count from 1, and each version's sequence
+/// numbers from 0.
 public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
     public let actor: ActorID
     public let version: UInt64
@@ -69,7 +70,7 @@ public struct ChunkID: Hashable, Sendable, Comparable, CustomStringConvertible {
     public var description: String { "\(actor)/\(version)[\(sequences.lowerBound)-\(sequences.upperBound) of \(lastSequence)]" }
 }
 
-/// Versions of which nothing is left: every cell was overwritten by a later version, or nothing was ever written.
+/// A range of versions that have no cells left, because later versions overwrote them all or because nothing was written.
 public struct EmptyVersions: Hashable, Sendable {
     public var actor: ActorID
     public var versions: ClosedRange<UInt64>
@@ -84,7 +85,7 @@ extension ChunkID {
     @inlinable
     public func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: mixed(digest ^ UInt64(truncatingIfNeeded: seed))) }
 
-    /// The same in every process.
+    /// A hash that is the same in every process.
     @inlinable
     package var digest: UInt64 {
         mixed(mixed(mixed(actor.high ^ version) ^ actor.low) ^ sequences.lowerBound ^ sequences.upperBound.rotated(by: 32))

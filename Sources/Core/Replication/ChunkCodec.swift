@@ -1,7 +1,7 @@
-/// How chunks and their names stand in messages and frames; `docs/reference/wire-format.md`, "Chunks".
+/// The wire encoding of chunks and chunk IDs (`docs/reference/wire-format.md`, "Chunks").
 extension ByteWriter {
-    /// A chunk's name without its actor: version, first sequence number, how many follow it in the chunk, and how many
-    /// follow the chunk in the version.
+    /// Writes a chunk ID without its actor: the version, the first sequence number, how many follow it in the chunk, and how many follow
+    /// the chunk in the version.
     package mutating func writePiece(_ id: ChunkID) {
         writeVarint(id.version)
         writeVarint(id.sequences.lowerBound)
@@ -9,7 +9,7 @@ extension ByteWriter {
         writeVarint(id.lastSequence - id.sequences.upperBound)
     }
 
-    /// The header record, then the body behind its length.
+    /// Writes the header record, then the length-prefixed body.
     package mutating func write(_ chunk: Chunk) {
         writeRecord { header in
             header.write(chunk.id.actor)
@@ -37,9 +37,9 @@ extension ByteReader {
     package mutating func readChunk() throws(MalformedInput) -> Chunk { try EncodedChunk(from: &self).chunk }
 }
 
-/// A chunk as it came, so that it is forwarded byte for byte: fields of later builds reach those who know them.
+/// A chunk in its received encoding. It is forwarded byte for byte, so that fields of newer releases reach the nodes that understand them.
 ///
-/// Slices of the message that brought it: until somebody asks for the `chunk`, nothing is copied.
+/// It holds slices of the received message. Nothing is copied until `chunk` is read.
 package struct EncodedChunk: Hashable, Sendable {
     package let id: ChunkID
     package let timestamp: HybridTimestamp
@@ -69,6 +69,6 @@ package struct EncodedChunk: Hashable, Sendable {
         body = bytes.suffix(chunk.body.count)
     }
 
-    /// The chunk with a body of its own.
+    /// The decoded chunk, with a copy of the body.
     package var chunk: Chunk { Chunk(id: id, timestamp: timestamp, body: Array(body), ties: ties) }
 }

@@ -1,10 +1,11 @@
-/// What a node knows about one row besides its values: how often it was deleted and resurrected, and who wrote each cell.
+/// The CRDT metadata of one row: how often it was deleted and re-inserted, and which write produced each cell.
 ///
-/// Origins are a site (an index into the node's list of actors), a version of that actor, and a sequence number within it.
+/// A write is identified by a site (an index into the node's list of actors), a version of that actor, and a sequence number within the
+/// version.
 public struct RowClock: Hashable, Sendable {
-    /// 0: never heard of; odd: the row exists; even: it is deleted.
+    /// 0 if the row is unknown, odd if it exists, even if it is deleted.
     public var causalLength: UInt64
-    /// Who created, deleted or resurrected the row last, where that was recorded.
+    /// The write that last inserted, deleted or re-inserted the row, if that was recorded.
     public var sentinel: SentinelClock?
     /// In ascending order of column. Empty for a deleted row.
     public var cells: [CellClock]
@@ -19,7 +20,7 @@ public struct RowClock: Hashable, Sendable {
 
     /// Where the cell of `column` is in `cells`, or where it would be inserted.
     public func position(of column: Int) -> (index: Int, isPresent: Bool) {
-        // Rows that were written whole have a cell for each column, at its own index.
+        // In a row that has a cell for every column, each cell is at its column's index.
         if column < cells.count, cells[column].column == column { return (column, true) }
         var (low, high) = (0, cells.count)
         while low < high {
@@ -34,7 +35,7 @@ public struct SentinelClock: Hashable, Sendable {
     public var site: Int
     public var version: UInt64
     public var sequence: UInt64
-    /// True when a cell of a resurrected row arrived before the resurrection itself: a stand-in that any real one replaces.
+    /// True if a cell of a re-inserted row arrived before the insertion itself. Any real sentinel replaces this placeholder.
     public var isDerived: Bool
 
     public init(site: Int, version: UInt64, sequence: UInt64, isDerived: Bool = false) {
@@ -62,21 +63,20 @@ public struct CellClock: Hashable, Sendable {
     }
 }
 
-/// What is to be done after a row of another node's version met the local row.
+/// The result of merging an incoming row into the local one: what the store has to write.
 public struct MergeDecision: Hashable, Sendable {
     public enum RowAction: Hashable, Sendable {
-        /// The row's existence does not change. Winning cells, if any, are written to the row that is there.
+        /// The row's existence does not change. Any winning cells are written to the existing row.
         case keep
-        /// There is no row: insert one with the winning cells; its other columns take their defaults.
+        /// The row does not exist: insert it with the winning cells and default values for the other columns.
         case insert
-        /// The row that is there missed its deletion: delete it, and insert one with the winning cells; its other columns take their
-        /// defaults.
+        /// The local row missed its deletion: delete it, then insert it with the winning cells and default values for the other columns.
         case replace
         case delete
     }
 
     public var action: RowAction = .keep
-    /// Indexes into the incoming cells of those whose values are to be written, ascending.
+    /// The indexes of the incoming cells whose values must be written, ascending.
     public var winners: [Int] = []
     /// True when the row's clock changed and has to be stored.
     public var changesClock = false
@@ -86,17 +86,16 @@ public struct MergeDecision: Hashable, Sendable {
     public init() {}
 }
 
-/// The merge rule: a pure function of the local row and one incoming row. `docs/internals/merging.md` explains it.
+/// The CRDT merge rule, as a pure function of the local row and one incoming row (`docs/internals/merging.md`).
 public enum Merge {
     /// - Parameters:
-    ///   - local: what is known of the row; becomes what is known afterwards. `causalLength` 0 when nothing is.
-    ///   - incoming: the row as its version left it, with all its pieces; columns are numbered as in `local`.
-    ///   - site: index of the incoming version's actor in `sites`.
-    ///   - reversesTies: a mistake for the simulator's tests: of equal column versions the lesser value wins.
-    ///   - keepsMissedValues: as cr-sqlite, which merges cell by cell: a row that missed its deletion keeps its values, below every cell of
-    ///     the resurrected row. Nodes then differ for ever about a column that the resurrection has no cell of, so only
-    ///     comparisons do it.
-    ///   - localValue: the value that the local row has in a column; asked only where column versions are equal.
+    ///   - local: the row's clock, updated in place. Its `causalLength` is 0 if the row is unknown.
+    ///   - incoming: everything that the version wrote to the row, with columns numbered as in `local`.
+    ///   - site: the index of the incoming version's actor in `sites`.
+    ///   - reversesTies: a deliberate bug for the simulator's tests: at equal column versions the lesser value wins.
+    ///   - keepsMissedValues: behave like cr-sqlite, which merges cell by cell, for comparisons with it. A row that missed its deletion
+    ///     keeps its values, ranked below the re-inserted row's cells. Nodes then diverge in columns that the re-insertion did not write.
+    ///   - localValue: returns the local value of a column. It is called only when column versions are equal.
     public static func merge<Failure: Error>(
         into local: inout RowClock, _ incoming: RowChange, site: Int, version: UInt64, sites: [ActorID], reversesTies: Bool = false,
         keepsMissedValues: Bool = false, localValue: (_ column: Int) throws(Failure) -> Value
@@ -146,22 +145,22 @@ public enum Merge {
             decision.changesClock = true
             decision.impact = 1
         } else if outranks(clock, local.sentinel, sites) {
-            // Two nodes deleted the same row: the greater actor's deletion is the one that is remembered.
+            // Two nodes deleted the same row: keep the greater actor's deletion.
             local.causalLength = sentinel.columnVersion
             local.sentinel = clock
             decision.changesClock = true
         }
     }
 
-    /// The incoming row exists and is at least as new as the local one: settles existence, causal length and sentinel.
+    /// Merges the existence, causal length and sentinel of an incoming row that exists and is at least as new as the local one.
     private static func mergeExistence(
         into local: inout RowClock, _ incoming: RowChange, site: Int, version: UInt64, sites: [ActorID], keepsMissedValues: Bool,
         _ decision: inout MergeDecision
     ) {
         let sentinel = incoming.sentinel.map { SentinelClock(site: site, version: version, sequence: $0.sequence) }
         guard incoming.causalLength > local.causalLength else {
-            // Concurrent creations or resurrections. cr-sqlite keeps the first that arrives, so that nodes disagree about which
-            // version still holds the row's existence, and a third node may be offered it by neither.
+            // Concurrent insertions. cr-sqlite keeps the first to arrive. Nodes then disagree about which version holds the row's
+            // existence, and a third node may receive it from neither.
             if let sentinel, outranks(sentinel, local.sentinel, sites) {
                 local.sentinel = sentinel
                 decision.changesClock = true
@@ -178,17 +177,18 @@ public enum Merge {
             let wasKnown = local.causalLength > 0
             local.causalLength = incoming.causalLength
             if wasKnown || incoming.causalLength > 1 {
-                // The lowest, in whatever order the pieces came. No cell is left when all were of columns that this node has dropped.
+                // Use the lowest sequence number, in whatever order the chunks arrived. No cell is left if this node has dropped all their
+                // columns.
                 let sequence = incoming.cells.reduce(UInt64.max) { min($0, $1.sequence) }
                 local.sentinel = SentinelClock(
                     site: site, version: version, sequence: incoming.cells.isEmpty ? 0 : sequence, isDerived: true)
                 decision.impact += 1
             }
         }
-        // The row missed its deletion. What it holds is gone where the deletion came first, so it goes here as well.
+        // The row missed its deletion. Nodes that saw the deletion first have lost these values, so this node drops them too.
         guard keepsMissedValues else { return local.cells.removeAll() }
         for index in local.cells.indices { local.cells[index].columnVersion = 0 }
-        // A cell that resurrects the row is not compared with what the row holds.
+        // The cell that re-inserts the row is not compared with the row's old value.
         if incoming.sentinel == nil, let first = incoming.cells.first { local.cells.removeAll { $0.column == first.column } }
     }
 
@@ -198,12 +198,12 @@ public enum Merge {
         return outranks((sentinel.site, sentinel.version), (present.site, present.version), sites)
     }
 
-    /// The least distance by which an actor's numbers leap when those that it has used may have been given to something else, because its
-    /// database was copied or put back.
+    /// The minimum jump of an actor's version numbers after its database was cloned or restored, when earlier numbers may have been used
+    /// for different transactions.
     package static let leap: UInt64 = 1 << 35
 
-    /// Who is remembered of two that say the same: the greater actor. Of the same actor it is the first that came, as in cr-sqlite, unless
-    /// its numbers have leapt in between: the old one may be that of something else.
+    /// Breaks a tie between two equal writes: the greater actor wins. Within one actor the first to arrive wins, as in cr-sqlite, unless
+    /// the version numbers have jumped in between, because the old number may then belong to a different transaction.
     private static func outranks(
         _ origin: (site: Int, version: UInt64), _ present: (site: Int, version: UInt64), _ sites: [ActorID]
     ) -> Bool {

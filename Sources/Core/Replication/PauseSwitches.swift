@@ -1,16 +1,16 @@
-/// The replicated table that says which tables are paused (`docs/guides/pause-a-table.md`).
+/// The replicated table that lists the paused tables (`docs/guides/pause-a-table.md`).
 ///
-/// Each pause is a row with a key of its own, and to resume is to delete those that one knows. So a pause holds whatever the node that
-/// throws it has missed: with one row for a table it would lose against an older resumption that has a greater column version.
+/// Each pause is a row with a unique key, and resuming deletes the rows that the node knows. A pause therefore takes effect whatever its
+/// node has missed. With one row per table, it could lose to an older resume that has a greater column version.
 package enum PauseSwitches {
     package static let table = "__patina_pauses"
 
-    /// How the body of a chunk begins that has rows of this table alone.
+    /// The first bytes of a chunk body that has rows of only this table.
     package static let heading = [ChangesetCodec.format, 1, UInt8(table.utf8.count)] + Array(table.utf8)
 
     package enum Throw { case pause, resumption }
 
-    /// What the body of a chunk does to the switches; nil when it is about other tables.
+    /// Whether a chunk body pauses or resumes tables; nil if it changes other tables.
     package static func thrown(by body: [UInt8]) -> Throw? {
         guard body.starts(with: heading), let changes = try? ChangesetCodec.decode(body) else { return nil }
         return changes.rows.allSatisfy { $0.causalLength.isMultiple(of: 2) } ? .resumption : .pause

@@ -1,12 +1,12 @@
-/// What one version did to one row: its causal length and the cells it wrote.
+/// What one version did to one row: its causal length and the cells that it wrote.
 ///
-/// Source: cr-sqlite's change rows, grouped by row. `docs/internals/merging.md` has the rules.
+/// This corresponds to cr-sqlite's change rows, grouped by row. `docs/internals/merging.md` has the rules.
 public struct RowChange: Hashable, Sendable {
     /// Index into `Changeset.tables`.
     public var table: Int
     /// The primary key, packed as by cr-sqlite's `crsql_pack_columns`.
     public var key: [UInt8]
-    /// Odd: the row exists; even: it is deleted. Grows with every deletion and resurrection.
+    /// Odd if the row exists, even if it is deleted. It grows with every deletion and re-insertion.
     public var causalLength: UInt64
     /// The creation or deletion itself, when this version recorded one (cr-sqlite's column `-1`).
     public var sentinel: Sentinel?
@@ -30,7 +30,7 @@ public struct RowChange: Hashable, Sendable {
     }
 }
 
-/// One cell that a version wrote.
+/// One cell that a version wrote: its value, and the numbers that the merge rule compares.
 public struct CellChange: Hashable, Sendable {
     /// Index into the table's `columns`.
     public var column: Int
@@ -46,14 +46,14 @@ public struct CellChange: Hashable, Sendable {
     }
 }
 
-/// The decoded body of a chunk.
+/// The decoded body of a chunk: changed rows, and the tables and columns that they refer to.
 public struct Changeset: Hashable, Sendable {
-    /// Every table that a row names, with the columns that its cells name. Names, not numbers, because nodes may have
-    /// declared their columns in different orders.
+    /// The tables and columns that the rows use. They are identified by name, because nodes may have declared their columns in different
+    /// orders.
     public var tables: [Table]
     public var rows: [RowChange]
-    /// What the node that cut the chunk has dropped: sequence numbers of the chunk that no cell here has may be those of cells of
-    /// these columns, or, where no column is named, of any in the table. Empty for nearly every chunk.
+    /// The tables and columns that the sending node has dropped. Sequence numbers without a cell may have belonged to these columns, or to
+    /// any column of a table that is listed without columns. Nearly always empty.
     public var omitted: [Table]
 
     public init(tables: [Table] = [], rows: [RowChange] = [], omitted: [Table] = []) {
@@ -65,8 +65,8 @@ public struct Changeset: Hashable, Sendable {
     public struct Table: Hashable, Sendable {
         public var name: String
         public var columns: [String]
-        /// The columns of the primary key, in the order in which the keys of rows have them. Empty for a key of one column, and where
-        /// nobody told: then the order is taken to be that of whoever reads.
+        /// The primary key's columns, in the order in which the rows' keys are packed. Empty for a single-column key and if the sender did
+        /// not say; the receiver then assumes its own order.
         public var keys: [String]
         public init(name: String, columns: [String], keys: [String] = []) {
             self.name = name

@@ -18,10 +18,10 @@ public struct Statement: Hashable, Sendable {
         given = .apart(parameters)
     }
 
-    /// Each reading of `parameters` makes them anew.
+    /// True if every read of `parameters` has to decode them.
     package var isPacked: Bool { if case .packed = given { true } else { false } }
 
-    /// How the parameters are kept. It makes no difference to anybody.
+    /// How the parameters are stored. Callers cannot observe the difference.
     enum Given: Sendable {
         case apart(Parameters)
         case packed(PackedParameters)
@@ -31,7 +31,7 @@ public struct Statement: Hashable, Sendable {
         case none
         /// Bound to `?1`, `?2`… in order.
         case positional([Value])
-        /// Bound by name; the name has its sigil, as in the statement (`:a`, `@a`, `$a`).
+        /// Bound by name. The name includes its prefix, as in the statement (`:a`, `@a`, `$a`).
         case named([NamedValue])
     }
 

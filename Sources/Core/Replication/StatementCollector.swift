@@ -1,9 +1,9 @@
-/// Collects the statements of a large transaction.
+/// Collects the statements of a large transaction with little memory overhead.
 ///
-/// The parameters of a row are small, and apart each of them costs several times its bytes. So those of many statements share memory, and
-/// are taken out of it when their statement runs.
+/// A row's parameters are small, and separate allocations cost several times their size. The collector therefore packs the parameters of
+/// many statements into shared pages. They are decoded when their statement runs.
 public struct StatementCollector: Sendable {
-    /// Bytes that statements share. Longer parameters have memory of their own.
+    /// The size of a shared page. Parameters larger than `longestPacked` are not packed.
     private static let pageBytes = 64 << 10
     private static let longestPacked = 1 << 10
 
@@ -18,7 +18,7 @@ public struct StatementCollector: Sendable {
 
     public mutating func append(_ statement: Statement) {
         var statement = statement
-        // Most are like the one before, but for their parameters: they share its text.
+        // Most statements differ from the previous one only in their parameters, and can share its text.
         if let last = statements.last, last.sql == statement.sql { statement.sql = last.sql }
         if PackedParameters.bytes(of: statement.parameters) <= Self.longestPacked {
             waiting.append((statements.count, UInt32(page.count)))
@@ -29,7 +29,7 @@ public struct StatementCollector: Sendable {
         if page.count >= Self.pageBytes { closePage() }
     }
 
-    /// The statements in their order; the collector is empty again.
+    /// Returns the statements in order and empties the collector.
     public mutating func take() -> [Statement] {
         closePage()
         defer { statements = [] }
@@ -37,7 +37,7 @@ public struct StatementCollector: Sendable {
     }
 
     private mutating func closePage() {
-        // Without the room that it has grown by.
+        // The copy has no spare capacity.
         let full = Array(page[...])
         for (index, start) in waiting { statements[index].given = .packed(PackedParameters(page: full, start: start)) }
         page.removeAll(keepingCapacity: true)
@@ -45,12 +45,12 @@ public struct StatementCollector: Sendable {
     }
 }
 
-/// Parameters of a statement, in memory that they share with others.
+/// The encoded parameters of one statement, in a page that it shares with other statements.
 struct PackedParameters: Sendable {
     let page: [UInt8]
     let start: UInt32
 
-    /// Bytes that they take here; more than any page has when they are better kept as they are.
+    /// An upper bound on the encoded size; larger than any page if the parameters should not be packed.
     static func bytes(of parameters: Statement.Parameters) -> Int {
         switch parameters {
         case .none: 1 << 32
@@ -71,7 +71,7 @@ struct PackedParameters: Sendable {
 
     static func append(_ parameters: Statement.Parameters, to page: inout [UInt8]) {
         switch parameters {
-        case .none: preconditionFailure("no parameters need no memory")
+        case .none: preconditionFailure("an empty parameter list is never packed")
         case .positional(let values):
             page.append(0)
             appendVarint(UInt64(values.count), to: &page)
@@ -100,12 +100,12 @@ struct PackedParameters: Sendable {
             var values: [Statement.NamedValue] = []
             values.reserveCapacity(count)
             for _ in 0..<count {
-                guard case .text(let name) = try ValueCodec.read(from: &reader) else { throw MalformedInput("a name is no text") }
+                guard case .text(let name) = try ValueCodec.read(from: &reader) else { throw MalformedInput("a parameter name is not text") }
                 values.append(.init(name: String(decoding: name, as: UTF8.self), value: try ValueCodec.read(from: &reader)))
             }
             return .named(values)
         } catch {
-            preconditionFailure("what was packed here can be read: \(error)")
+            preconditionFailure("packed parameters must be decodable: \(error)")
         }
     }
 }

@@ -1,14 +1,14 @@
-/// The order of values that decides between concurrent writes of one cell with equal column versions: the greater value wins.
+/// The order that decides between concurrent writes of one cell with equal column versions: the greater value wins.
 ///
-/// By type first, INTEGER > REAL > TEXT > BLOB > NULL; numbers by size (0.0 equals -0.0), text and blobs byte by byte, the longer
-/// one greater when one is the beginning of the other. Source: cr-sqlite, see `docs/internals/merging.md`. Values of different types are
-/// never equal: 5 and 5.0 differ.
+/// Values are ordered by type first: INTEGER > REAL > TEXT > BLOB > NULL. Numbers compare numerically (0.0 equals -0.0). Text and blobs
+/// compare bytewise, and a prefix is the lesser. Values of different types are never equal, so 5 and 5.0 differ. This is cr-sqlite's order
+/// (`docs/internals/merging.md`).
 public enum ValueOrdering: Hashable, Sendable {
     case less, equal, greater
 }
 
 extension Value {
-    /// How this value stands to `other` when a merge decides between them.
+    /// Compares this value with `other` in merge order.
     public func mergeOrdering(to other: Value) -> ValueOrdering {
         switch (self, other) {
         case (.null, .null): .equal

@@ -1,23 +1,22 @@
-/// What a node knows of every actor's versions: which are complete, which are there in part, which are missing.
+/// A version vector with gaps: for each actor, which versions a node has completely, which in part, and which not at all.
 ///
-/// The store keeps the authoritative copy and changes it in the transaction that changes the rows; the node keeps a
-/// copy in memory and applies the same `LedgerChange`s once the store has committed them. A version is *complete* when
-/// its rows were merged (or it is known to be empty), *partial* when some of its chunks are buffered on disk.
+/// The store has the authoritative ledger and updates it in the transaction that changes the rows. The node keeps a copy in memory and
+/// applies the same `LedgerChange`s after the store has committed them. A version is *complete* once its rows are merged or it is known to
+/// be empty, and *partial* while only some of its chunks are buffered on disk.
 ///
-/// An update costs what it touches, whatever else is known: the fingerprint is a sum over ranges, so only the ranges
-/// that went and came are hashed.
+/// The cost of an update does not depend on the ledger's size: the fingerprint is a sum over ranges, so only the changed ranges are hashed.
 public struct VersionLedger: Hashable, Sendable {
-    /// Ascending. Copies of a ledger share it until they hear of another actor, so that n nodes that all write take 8 n² bytes.
+    /// Ascending. Copies of a ledger share this array until they learn of a new actor, so a simulation of n writers needs only 8 n² bytes.
     private var order: [ActorID] = []
-    /// `LedgerEntry.contiguous` of each.
+    /// `LedgerEntry.contiguous` for each actor.
     private var contiguous: [UInt64] = []
-    /// The entries of which there is more to say than that.
+    /// The entries that also have gaps or partial versions.
     @usableFromInline var details = SortedDictionary<ActorID, LedgerEntry>()
-    /// The fingerprint's low halves, summed up by bucket of actors. Empty until anything is known.
+    /// The low halves of the actors' fingerprints, summed by bucket. Empty while the ledger is empty.
     private var buckets: [UInt64] = []
-    /// Digest of everything known; equal ledgers have equal fingerprints.
+    /// A digest of the whole ledger. Equal ledgers have equal fingerprints.
     public private(set) var fingerprint = Fingerprint.zero
-    /// Actors of which more is known than the versions from 1 on, in ascending order.
+    /// The actors that have gaps or partial versions, in ascending order.
     @inlinable
     package var scattered: [ActorID] { details.keys }
 
@@ -26,15 +25,15 @@ public struct VersionLedger: Hashable, Sendable {
 
     public init() {}
 
-    /// Actors of which anything is known, in ascending order.
+    /// The actors with at least one complete or partial version, in ascending order.
     public var actors: [ActorID] { order }
 
     public subscript(actor: ActorID) -> LedgerEntry? { position(of: actor).map(entry(at:)) }
 
-    /// What is known of the actor at a position of `actors`.
+    /// The entry of the actor at a position of `actors`.
     package func entry(at position: Int) -> LedgerEntry { details[order[position]] ?? LedgerEntry(contiguous: contiguous[position]) }
 
-    /// How many versions are complete, of all actors together. Wraps around.
+    /// The number of complete versions of all actors. Wraps on overflow.
     package var completeCount: UInt64 { details.values.reduce(contiguous.reduce(0, &+)) { $0 &+ $1.beyond.count } }
 
     /// The highest known version of `actor`; 0 when nothing is known.
@@ -58,8 +57,8 @@ public struct VersionLedger: Hashable, Sendable {
 
     private func insertion(of actor: ActorID) -> Int { actor.position(among: order.count) { order[$0] } }
 
-    /// Takes note of what the store has committed. Any range is accepted: version 0 does not exist and is left out, a
-    /// chunk that contradicts what is buffered of its version is cut to fit. Returns false when nothing was new.
+    /// Records a change that the store has committed, and returns false if it added nothing. Any input is accepted: version 0 is ignored,
+    /// and a chunk that contradicts the buffered part of its version is clipped to fit.
     @discardableResult
     public mutating func apply(_ change: LedgerChange) -> Bool {
         switch change {
@@ -79,7 +78,7 @@ public struct VersionLedger: Hashable, Sendable {
             contiguous.insert(0, at: position)
         }
         var entry = LedgerEntry(contiguous: contiguous[position])
-        // Taken out, so that its ranges are changed where they are.
+        // The entry is swapped out, so that its ranges are mutated in place.
         let wasScattered = details[actor] != nil
         if wasScattered { details.update(actor, initial: LedgerEntry()) { swap(&$0, &entry) } }
         let difference = body(&entry)
@@ -96,7 +95,7 @@ public struct VersionLedger: Hashable, Sendable {
     @inlinable
     public var mayHaveGaps: Bool { !details.isEmpty }
 
-    /// Whether all that `other` has is here, in part or complete.
+    /// True if this ledger has everything that `other` has, including its partial versions.
     public func covers(_ other: VersionLedger) -> Bool {
         other.order.indices.allSatisfy { position in
             let there = other.entry(at: position)
@@ -109,29 +108,29 @@ public struct VersionLedger: Hashable, Sendable {
         }
     }
 
-    /// An actor's share in the low half of the fingerprint.
+    /// An actor's contribution to the low half of the fingerprint.
     package func digest(of actor: ActorID) -> UInt64 { self[actor]?.fingerprint(of: actor).low ?? 0 }
 
     // MARK: Buckets
 
-    /// The finest division of the actors that digests are kept for.
+    /// Digests are kept for `1 << bucketBits` buckets of actors.
     public static let bucketBits = 8
     package static var bucketCount: Int { 1 << bucketBits }
 
-    /// The bucket of an actor among `bucketCount`; with fewer bits it is the top bits of this number.
+    /// An actor's bucket among `bucketCount`. With fewer buckets, it is the top bits of this number.
     package static func bucket(of actor: ActorID) -> Int { Int(mixed(actor.high ^ actor.low.rotated(by: 32)) >> UInt64(64 - bucketBits)) }
 
-    /// The digests of `1 << bits` buckets. Two nodes whose ledgers differ learn from them where to look.
+    /// The digests of `1 << bits` buckets. Two nodes compare them to narrow down where their ledgers differ.
     ///
     /// - Parameter bits: 0 to `bucketBits`.
     public func bucketDigests(bits: Int) -> [UInt64] {
-        precondition((0...Self.bucketBits).contains(bits), "buckets are counted by 0 to \(Self.bucketBits) bits")
+        precondition((0...Self.bucketBits).contains(bits), "the number of bucket bits must be 0 to \(Self.bucketBits)")
         var digests = Array(repeating: UInt64(0), count: 1 << bits)
         for (index, digest) in buckets.enumerated() { digests[index >> (Self.bucketBits - bits)] &+= digest }
         return digests
     }
 
-    /// How many bits of buckets pay for themselves: about four actors a bucket.
+    /// The number of bucket bits that is worth sending: about four actors per bucket.
     public var suitableBucketBits: Int {
         var bits = 0
         while bits < Self.bucketBits, order.count > 4 << bits { bits += 1 }
@@ -140,36 +139,36 @@ public struct VersionLedger: Hashable, Sendable {
 
     // MARK: Invariants
 
-    /// Traps when the parts that are kept up to date step by step differ from what they stand for. Costs the whole ledger.
+    /// Traps if the incrementally maintained digests differ from a full recomputation. O(ledger).
     public func checkInvariants() {
-        precondition(order.count == contiguous.count, "every actor of the ledger has its number")
+        precondition(order.count == contiguous.count, "every actor in the ledger must have a contiguous count")
         var total = Fingerprint.zero
         var sums = Array(repeating: UInt64(0), count: Self.bucketCount)
         for (index, actor) in order.enumerated() {
-            precondition(index == 0 || order[index - 1] < actor, "the ledger's actors ascend")
+            precondition(index == 0 || order[index - 1] < actor, "the ledger's actors must be in ascending order")
             let entry = entry(at: index)
-            precondition(entry.contiguous == contiguous[index], "an entry with details has the number of its actor")
+            precondition(entry.contiguous == contiguous[index], "a detailed entry must match its actor's contiguous count")
             entry.checkInvariants()
             let part = entry.fingerprint(of: actor)
             total += part
             sums[Self.bucket(of: actor)] &+= part.low
         }
-        precondition(details.allSatisfy { $0.value.isScattered && position(of: $0.key) != nil }, "details are of scattered entries")
+        precondition(details.allSatisfy { $0.value.isScattered && position(of: $0.key) != nil }, "only entries with gaps or partial versions may have details")
         precondition(total == fingerprint, "the ledger's fingerprint is the sum over its ranges")
         precondition(buckets.isEmpty ? total == .zero : sums == buckets, "the ledger's buckets are sums over their actors")
     }
 }
 
-/// What is known of one actor's versions.
+/// One actor's part of a `VersionLedger`.
 public struct LedgerEntry: Hashable, Sendable {
-    /// All of `1...contiguous` are complete; 0 when version 1 is not. Nearly always the whole story, and free of allocations.
+    /// All of `1...contiguous` are complete; 0 if version 1 is not. Usually this describes the whole entry, which then needs no allocation.
     public private(set) var contiguous: UInt64 = 0
     /// Complete versions above `contiguous + 1`.
     public private(set) var beyond = IntervalSet()
-    /// Versions that are buffered in part, in ascending order.
+    /// The partial versions, in ascending order.
     public private(set) var partials = SortedDictionary<UInt64, PartialVersion>()
 
-    /// Nothing is known.
+    /// Creates an entry without versions.
     public init() {}
 
     fileprivate init(contiguous: UInt64) { self.contiguous = contiguous }
@@ -181,7 +180,7 @@ public struct LedgerEntry: Hashable, Sendable {
         return result
     }
 
-    /// The highest version of which anything is known; 0 when nothing is.
+    /// The highest complete or partial version; 0 if there is none.
     public var head: UInt64 { max(contiguous, beyond.max ?? 0, partials.keys.last ?? 0) }
 
     public func isComplete(_ version: UInt64) -> Bool { (version <= contiguous && version > 0) || beyond.contains(version) }
@@ -192,10 +191,10 @@ public struct LedgerEntry: Hashable, Sendable {
         return beyond.gaps(in: max(range.lowerBound, contiguous + 1)...range.upperBound)
     }
 
-    /// True when there is more than the versions from 1 on.
+    /// True if the entry has gaps or partial versions.
     fileprivate var isScattered: Bool { !beyond.isEmpty || !partials.isEmpty }
 
-    /// Versions below the head of which nothing is known.
+    /// The versions below the head that are neither complete nor partial.
     public var gaps: IntervalSet {
         let head = head
         guard head > contiguous else { return IntervalSet() }
@@ -204,7 +203,7 @@ public struct LedgerEntry: Hashable, Sendable {
         return result
     }
 
-    /// Adds complete versions and returns what the fingerprint changes by. `versions` starts at 1 or later.
+    /// Adds complete versions and returns the change of the fingerprint. `versions` must start at 1 or later.
     fileprivate mutating func complete(_ versions: ClosedRange<UInt64>, of actor: ActorID) -> Fingerprint {
         guard versions.upperBound > contiguous else { return .zero }
         var difference = Fingerprint.zero
@@ -241,7 +240,7 @@ public struct LedgerEntry: Hashable, Sendable {
         return removed
     }
 
-    /// Adds buffered sequence numbers and returns what the fingerprint changes by.
+    /// Adds buffered sequence numbers and returns the change of the fingerprint.
     fileprivate mutating func buffer(_ chunk: ChunkID) -> Fingerprint {
         guard !isComplete(chunk.version) else { return .zero }
         let initial = PartialVersion(received: IntervalSet(), lastSequence: chunk.lastSequence)
@@ -267,14 +266,14 @@ public struct LedgerEntry: Hashable, Sendable {
         return total
     }
 
-    /// The share of a range of complete versions in the fingerprint. No partial version is numbered 0, so the kinds never mix.
+    /// The fingerprint of a range of complete versions. No partial version has the number 0, so the two kinds cannot collide.
     private static func element(_ actor: ActorID, _ range: ClosedRange<UInt64>) -> Fingerprint { ledgerElement(actor, 0, 0, range) }
 
     fileprivate func checkInvariants() {
-        precondition(beyond.min.map { $0 - 1 > contiguous } ?? true, "ranges that touch the contiguous versions belong to them")
+        precondition(beyond.min.map { $0 - 1 > contiguous } ?? true, "a range adjacent to the contiguous versions must be part of them")
         for (version, partial) in partials {
             precondition(version > 0 && !isComplete(version), "a version is complete or partial, not both")
-            precondition(!partial.received.isEmpty, "something of a partial version is there")
+            precondition(!partial.received.isEmpty, "a partial version must have at least one sequence number")
             precondition(partial.received.max.map { $0 <= partial.lastSequence } ?? true, "a version ends at its last sequence number")
         }
         precondition(zip(partials.keys, partials.keys.dropFirst()).allSatisfy { $0 < $1 }, "partial versions ascend")
@@ -286,7 +285,7 @@ public struct PartialVersion: Hashable, Sendable {
     public internal(set) var received: IntervalSet
     public let lastSequence: UInt64
 
-    /// The sequence numbers that are not there yet.
+    /// The sequence numbers that have not arrived yet.
     public var missing: IntervalSet { received.gaps(in: 0...lastSequence) }
 
     fileprivate func element(_ actor: ActorID, _ version: UInt64, _ range: ClosedRange<UInt64>) -> Fingerprint {
@@ -304,7 +303,7 @@ private func ledgerElement(_ actor: ActorID, _ version: UInt64, _ last: UInt64, 
     return hasher.finish()
 }
 
-/// One step of a ledger, reported by the store after the transaction that made it true.
+/// One update of a `VersionLedger`. The store reports it after committing the transaction that caused it.
 public enum LedgerChange: Hashable, Sendable {
     /// All of these versions are merged, or known to be empty.
     case completed(ActorID, versions: ClosedRange<UInt64>)
@@ -313,7 +312,8 @@ public enum LedgerChange: Hashable, Sendable {
 }
 
 extension IntervalSet {
-    /// As `insert(_:)`, telling which ranges went into the new one. Returns the new range; nil when all of it was there.
+    /// Like `insert(_:)`, and reports each range that is merged into the new one. Returns the new range; nil if the set already contained
+    /// all of `range`.
     package mutating func insert(_ range: ClosedRange<UInt64>, replacing: (ClosedRange<UInt64>) -> Void) -> ClosedRange<UInt64>? {
         let low = range.lowerBound == 0 ? 0 : range.lowerBound - 1
         var merged = range

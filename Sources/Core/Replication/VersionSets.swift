@@ -16,7 +16,7 @@ extension SortedDictionary where Key == ActorID, Value == IntervalSet {
 }
 
 extension VersionLedger {
-    /// The versions among `versions` that are not on disk. A version that waits with all of its chunks is on disk.
+    /// The subset of `versions` that is not on disk. A deferred version with all its chunks counts as on disk.
     package func lacking(_ versions: IntervalSet, of actor: ActorID) -> IntervalSet { self[actor]?.lacking(versions) ?? versions }
 }
 

@@ -1,42 +1,42 @@
-/// What is missing, as people are told: neither more than that, nor less. Sync does not ask this: it asks for everything that a peer has.
+/// Tracks which versions to report to operators as missing. Sync does not use it: sync requests everything that a peer has.
 ///
-/// More would be numbers that their actor has skipped, as it does after a crash. A node cannot tell such a number from a version that it
-/// lacks. But a peer that lacks the same one makes it likely, and a peer that has it proves the contrary.
+/// The ledger's gaps overstate what is missing, because an actor skips version numbers after a crash. A node cannot distinguish a skipped
+/// number from a missing version. But a peer with the same gap makes a skip likely, and a peer that has the version rules it out.
 ///
-/// Less would be what a look at the gaps alone does not show: what the store failed to take, and what came in part and then no further.
+/// The gaps also understate it: they show neither versions that the store failed to write, nor partial versions that have stopped arriving.
 public struct AbsentVersions: Sendable {
-    /// Ranges that are kept for the next start.
+    /// The maximum number of ranges that are persisted for the next start.
     static let keptRanges = 4_096
 
-    /// Actors with gaps that one sketch makes us look at. Those that are gone keep theirs for ever.
+    /// The maximum number of actors with gaps that are examined per sketch. Actors that have left keep their gaps forever.
     static let agreedActors = 256
 
     private let own: ActorID
-    /// Missing here and at a peer.
+    /// Versions that are missing both here and at a peer, and so were probably skipped.
     private var shared = SortedDictionary<ActorID, IntervalSet>()
-    /// Versions of our own that a peer has and we have lost. Any other number that we lack is one that we skipped.
+    /// This node's own versions that a peer has and this node has lost. Any other gap in its own versions was skipped.
     private var lost = IntervalSet()
-    /// Missing here, and a peer has or had them, whatever their actor says.
+    /// Versions that are missing here and that a peer has or had, even if their actor claims to have skipped them.
     private var seen = SortedDictionary<ActorID, IntervalSet>()
-    /// What was to be written and was not.
+    /// Versions that the store should have written and did not.
     private var unstored = SortedDictionary<ActorID, IntervalSet>()
-    /// The store refused what it was given last.
+    /// The store's last write failed.
     private var isStoreFailing = false
-    /// How much there was of versions in part at the last look, and those of which there was as much at the one before.
+    /// The size of each partial version at the last check, and the versions that had not grown since the check before.
     private var parts: [ActorVersion: UInt64] = [:]
     private var stuck: [ActorVersion: UInt64] = [:]
-    /// The last digest that was a peer's and our own at once.
+    /// The last digest that this node shared with a peer.
     private var agreed: Fingerprint?
-    /// Where the next look at actors with gaps begins.
+    /// The round-robin position among the actors with gaps.
     private var turn = 0
-    /// Moves with each change.
+    /// Increases with every change.
     public private(set) var revision = 0
 
     package init(own: ActorID) { self.own = own }
 
-    /// The versions of an actor that are missing here and may be elsewhere.
+    /// The versions of an actor that are missing here and may exist elsewhere.
     ///
-    /// - Parameter entry: what is known of the actor.
+    /// - Parameter entry: the actor's ledger entry.
     public func missing(_ entry: LedgerEntry, of actor: ActorID) -> IntervalSet {
         var missing = entry.gaps
         if !missing.isEmpty {
@@ -50,30 +50,31 @@ public struct AbsentVersions: Sendable {
         return missing
     }
 
-    /// Everybody of whom something is here, or should be, in ascending order.
+    /// The actors of which this node has versions or should have some, in ascending order.
     public func actors(beside ledger: VersionLedger) -> [ActorID] {
         let strangers = unstored.keys.filter { ledger[$0] == nil }
         return strangers.isEmpty ? ledger.actors : (ledger.actors + strangers).sorted()
     }
 
-    /// Those of them of whom something may be missing, in no order that matters.
+    /// The actors that may have missing versions, in no particular order.
     package func doubtfulActors(beside ledger: VersionLedger) -> [ActorID] {
         ledger.scattered.filter { unstored[$0] == nil } + unstored.keys
     }
 
-    /// A peer has this digest.
+    /// Records a peer's digest. If it equals ours, the peer has the same gaps.
     package mutating func heard(_ digest: Fingerprint, _ ledger: VersionLedger) {
         guard digest == ledger.fingerprint, digest != agreed, ledger.mayHaveGaps else { return }
         agreed = digest
         agree(ledger) { _ in true }
     }
 
-    /// A peer knows the same as we of the actors in some buckets.
+    /// Records that a peer's ledger equals ours in some buckets.
     package mutating func agree(_ ledger: VersionLedger, where isEqual: (_ bucket: Int) -> Bool) {
         for actor in ledger.scattered where isEqual(VersionLedger.bucket(of: actor)) { agree(on: actor, ledger) }
     }
 
-    /// A peer knows the same as we of all actors but these, which ascend. Of many with gaps each has its turn.
+    /// Records that a peer's ledger equals ours except for `others`, which must be ascending. If many actors have gaps, they are examined
+    /// round-robin.
     package mutating func agree(_ ledger: VersionLedger, but others: [ActorID]) {
         for _ in 0..<min(ledger.scattered.count, Self.agreedActors) {
             turn = (turn + 1) % ledger.scattered.count
@@ -115,7 +116,7 @@ public struct AbsentVersions: Sendable {
 
     // MARK: What the store did not take
 
-    /// The store failed to write these chunks. Whatever peers have counts as missing until it writes again.
+    /// Records that the store failed to write these chunks. Until it succeeds again, everything that only peers have counts as missing.
     package mutating func storeFailed(_ chunks: [ChunkID]) {
         isStoreFailing = true
         for chunk in chunks { note(unstored: IntervalSet(chunk.version...chunk.version), of: chunk.actor) }
@@ -143,8 +144,8 @@ public struct AbsentVersions: Sendable {
         revision += 1
     }
 
-    /// To be called now and then: a version in part to which nothing has come since the last time is missing. Those whose parts are all
-    /// here wait for something else.
+    /// Call this periodically. A partial version that has not grown since the last call counts as missing, unless it has all its chunks and
+    /// is merely deferred.
     package mutating func look(at ledger: VersionLedger) {
         for (actor, versions) in unstored {
             var rest = IntervalSet()
@@ -168,14 +169,14 @@ public struct AbsentVersions: Sendable {
 
     // MARK: What actors say
 
-    /// A process has started, and may say what it skipped. Its next one will say something else.
+    /// Records the numbers that a newly started process advertises as skipped. Its next run will advertise different ones.
     package mutating func memberSpoke(_ actor: ActorID, _ life: MemberLife?) {
         revision += 1
         guard actor != own, let skipped = skipped(by: actor, life), skipped.ranges.count <= Self.keptRanges else { return }
         shared[actor] = skipped
     }
 
-    /// All that an actor is known to have skipped, together with what its process says.
+    /// The numbers that an actor is known to have skipped, including those that its current process advertises.
     private func skipped(by actor: ActorID, _ life: MemberLife?) -> IntervalSet? {
         guard let life, life.floor > life.head else { return nil }
         var skipped = IntervalSet((life.head + 1)...life.floor)
@@ -184,7 +185,7 @@ public struct AbsentVersions: Sendable {
         return skipped
     }
 
-    /// The same, with the numbers that members say they skipped when their processes started.
+    /// Returns a copy that also excludes the numbers that `members` advertise as skipped.
     package func believing(_ members: [Member]) -> AbsentVersions {
         var result = self
         for member in members where member.record.actor != own {
@@ -196,7 +197,7 @@ public struct AbsentVersions: Sendable {
 
     // MARK: From one start to the next
 
-    /// What `recall` takes.
+    /// The encoding that `recall` reads.
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
         var rest = Self.keptRanges
@@ -207,7 +208,7 @@ public struct AbsentVersions: Sendable {
         return bytes
     }
 
-    /// What `recall` takes of one actor; it may follow what there is of others.
+    /// The encoding of one actor's skipped numbers. It may be appended to those of other actors.
     package static func bytes(of actor: ActorID, _ versions: IntervalSet) -> [UInt8] {
         guard !versions.isEmpty, versions.ranges.count <= keptRanges else { return [] }
         var writer = ByteWriter()
@@ -220,7 +221,7 @@ public struct AbsentVersions: Sendable {
         return writer.bytes
     }
 
-    /// Takes what an earlier process knew. What makes no sense, and what is behind it, is left out.
+    /// Restores what an earlier process knew. Decoding stops at the first invalid entry.
     package mutating func recall(_ bytes: [UInt8], _ ledger: VersionLedger) {
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
@@ -236,7 +237,7 @@ public struct AbsentVersions: Sendable {
         }
     }
 
-    /// These are missing at a peer, too.
+    /// Records that a peer lacks these versions too.
     private mutating func share(_ versions: IntervalSet, of actor: ActorID, _ ledger: VersionLedger) {
         var all = versions
         if let shared = shared[actor] { all.insert(shared) }

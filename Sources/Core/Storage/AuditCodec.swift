@@ -1,4 +1,4 @@
-/// Questions and answers of audits in frames and logs; `docs/reference/wire-format.md`, "Sync".
+/// The encoding of audit questions and answers in sync frames and event logs (`docs/reference/wire-format.md`, "Sync").
 extension ByteWriter {
     package mutating func write(_ task: AuditTask) {
         switch task {
@@ -59,7 +59,7 @@ extension ByteWriter {
             write(range.rows)
         }
         write(answer.rows)
-        // At the end, and left out where there are none: released builds know nothing of them, and take the rows for not answered.
+        // This list comes last and is omitted when empty. Older releases ignore it and treat the rows as unanswered.
         guard !answer.doubts.isEmpty else { return }
         write(AuditAnswer.doubtMark)
         writeVarint(UInt64(answer.doubts.count))
@@ -69,7 +69,7 @@ extension ByteWriter {
         }
     }
 
-    /// Nil is told from an empty key.
+    /// Distinguishes nil from an empty key.
     private mutating func write(_ key: [UInt8]?) {
         write(UInt8(key == nil ? 0 : 1))
         if let key { writeBytes(key) }
@@ -128,7 +128,7 @@ extension ByteReader {
         case 1: return .survey(after: AuditPlace(table: try readString(), key: try readAuditKey()))
         case 2: return .examine(try readAuditQuestion())
         case 3: return .repair(table: try readString(), present: try readUInt64(), row: try readAuditedRow())
-        default: throw MalformedInput("an audit task of kind \(tag)")
+        default: throw MalformedInput("unknown audit task kind \(tag)")
         }
     }
 
@@ -144,7 +144,7 @@ extension ByteReader {
         case 3: return .repaired(isAtEnd ? nil : try readString())
         case 4: return .outdated
         case 5: return .unproven(AuditDoubt(rawValue: try readByte()) ?? .dropped)
-        default: throw MalformedInput("an audit result of kind \(tag)")
+        default: throw MalformedInput("unknown audit result kind \(tag)")
         }
     }
 
@@ -174,7 +174,7 @@ extension ByteReader {
         guard !isAtEnd, try readByte() == AuditAnswer.doubtMark else { return answer }
         for _ in 0..<(try readListCount(of: "doubtful rows", least: 2, limit: AuditQuestion.keyLimit)) {
             let key = Array(try readBytes())
-            // A reason of a later build is one all the same.
+            // An unknown reason from a newer release still means that the row is uncertain.
             answer.doubts.append(AuditAnswer.Doubt(key: key, reason: AuditDoubt(rawValue: try readByte()) ?? .dropped))
         }
         return answer

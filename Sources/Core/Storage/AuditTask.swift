@@ -1,18 +1,18 @@
-/// What an audit asks of a store: its own, or that of a peer (`docs/internals/audits.md`).
+/// One step of an audit, the row-by-row comparison of replicas, for the local store or a peer's (`docs/internals/audits.md`).
 package enum AuditTask: Hashable, Sendable {
-    /// The next rows behind a place. The answer is a `survey`, or nothing when there is no further table.
+    /// Digests the next rows after a position. The result is a `survey`, which is nil after the last table.
     case survey(after: AuditPlace)
-    /// Some rows of a table. The answer is an `answer`.
+    /// Reads some rows of a table. The result is an `answer`.
     case examine(AuditQuestion)
-    /// A row is to be as `row`, if it still has the stamp `present`. The answer is `repaired` or `outdated`.
+    /// Replaces a row with `row`, if it still has the stamp `present`. The result is `repaired` or `outdated`.
     case repair(table: String, present: UInt64, row: AuditedRow)
 }
 
-/// How far a pass has come.
+/// The position that an audit pass has reached: a table and a key in it.
 package struct AuditPlace: Hashable, Sendable {
-    /// In lower case; the empty one stands before all tables.
+    /// In lower case. The empty name sorts before all tables.
     package var table = ""
-    /// The last key that was looked at; nil: the whole table was.
+    /// The last key that was compared; nil if the whole table was.
     package var key: [UInt8]?
 
     package init(table: String = "", key: [UInt8]? = nil) {
@@ -21,13 +21,13 @@ package struct AuditPlace: Hashable, Sendable {
     }
 }
 
-/// Rows that follow each other by their keys.
+/// A range of a table's primary keys, with a digest of its rows.
 package struct AuditRange: Hashable, Sendable {
-    /// The key before the first; nil: the table begins.
+    /// The exclusive lower bound; nil for the start of the table.
     package var after: [UInt8]?
-    /// The last key; nil: the table ends.
+    /// The inclusive upper bound; nil for the end of the table.
     package var through: [UInt8]?
-    /// Of the digests of all rows.
+    /// Combines the digests of all rows in the range.
     package var digest: UInt64
 
     package init(after: [UInt8]?, through: [UInt8]?, digest: UInt64) {
@@ -36,13 +36,13 @@ package struct AuditRange: Hashable, Sendable {
         self.digest = digest
     }
 
-    /// No rows have it, so that whoever is asked tells them.
+    /// A digest that no range has, so the store always returns the rows.
     package static let unknownDigest: UInt64 = 0
 }
 
 package struct AuditSurvey: Hashable, Sendable {
     package var table: String
-    /// Of the names of the table's columns: rows are comparable where it is equal.
+    /// A hash of the table's column names. Two nodes can compare rows only if it is equal.
     package var shape: UInt64
     package var ranges: [AuditRange]
     package var rows: Int
@@ -54,16 +54,16 @@ package struct AuditSurvey: Hashable, Sendable {
         self.rows = rows
     }
 
-    /// Where the next one begins.
+    /// Where the next survey begins.
     package var end: AuditPlace { AuditPlace(table: table, key: ranges.last?.through) }
 }
 
 package struct AuditQuestion: Hashable, Sendable {
     package var table: String
     package var shape: UInt64
-    /// Their rows are told where the digest differs.
+    /// The store returns the rows of each range whose digest differs.
     package var ranges: [AuditRange] = []
-    /// These rows are told in any case, but only by a node that knows all versions that they are made of.
+    /// The store always returns these rows, but only if the node has all the versions that they consist of.
     package var keys: [Key] = []
 
     package struct Key: Hashable, Sendable {
@@ -81,17 +81,17 @@ package struct AuditQuestion: Hashable, Sendable {
         self.shape = shape
     }
 
-    /// More is refused. A survey has less.
+    /// Larger questions are rejected. A survey has fewer ranges.
     package static let rangeLimit = 64
     static let keyLimit = 64
 }
 
 package struct AuditAnswer: Hashable, Sendable {
     package struct Range: Hashable, Sendable {
-        /// Which of the ranges that were asked about.
+        /// The range's index in the question.
         package var index: Int
         package var rows: [AuditedRow]
-        /// There are more rows than fit, behind the last one.
+        /// The range has more rows after the last one, which did not fit.
         package var isCut: Bool
 
         package init(index: Int, rows: [AuditedRow], isCut: Bool) {
@@ -101,13 +101,13 @@ package struct AuditAnswer: Hashable, Sendable {
         }
     }
 
-    /// Those that differ.
+    /// The ranges that differ.
     package var ranges: [Range] = []
     /// The rows that were asked for by key.
     package var rows: [AuditedRow] = []
-    /// Others that were asked for by key, of which this node cannot know what became.
+    /// The rows that were asked for by key and whose state this node cannot know.
     package var doubts: [Doubt] = []
-    /// Stands before them where an answer is written.
+    /// Precedes `doubts` in the encoding.
     static let doubtMark: UInt8 = 0xD0
 
     package struct Doubt: Hashable, Sendable {
@@ -123,27 +123,28 @@ package struct AuditAnswer: Hashable, Sendable {
     package init() {}
 }
 
-/// What a store answers.
+/// The store's result for an `AuditTask`.
 package enum AuditResult: Hashable, Sendable {
     case survey(AuditSurvey?)
     case answer(AuditAnswer)
-    /// Why the row stays as it is; nil when it is mended.
+    /// Nil if the row was repaired; otherwise the reason why it was not.
     case repaired(String?)
     /// The row that was to be repaired has been written meanwhile.
     case outdated
-    /// The row stays as it is, because this node cannot know what became of it.
+    /// The row is unchanged, because this node cannot know its true state.
     case unproven(AuditDoubt)
 }
 
 extension AuditTask {
-    /// Bytes of rows in one answer, about.
+    /// The approximate maximum size of the rows in one answer.
     package static let answerBytes = 256 * 1_024
 }
 
-/// Why a node cannot know what became of a row, although it knows the versions that the row is made of.
+/// Why a node cannot know the true state of a row, although it has all the versions that the row consists of.
 package enum AuditDoubt: UInt8, Hashable, Sendable {
-    /// The table, or a column, was dropped there and made again: what it held is gone there alone.
+    /// The table or a column was dropped and recreated on that node, so only that node has lost its contents.
     case dropped = 1
-    /// Deletions were forgotten since the row was written, there or before that node caught up; the row may have been among them.
+    /// Tombstones were removed after the row was written, on that node or before it caught up. The row's tombstone may have been among
+    /// them.
     case forgotten = 2
 }

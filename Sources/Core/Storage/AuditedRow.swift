@@ -1,6 +1,6 @@
-/// A row as a store has it: what was written to it, and by which versions. All nodes that know these versions have the same.
+/// A row as an audit compares it: its values, and the versions that wrote them. All nodes that have those versions must have the same row.
 package struct AuditedRow: Hashable, Sendable {
-    /// Where a value comes from.
+    /// The write that produced a value.
     package struct Mark: Hashable, Sendable {
         package var actor: ActorID
         package var version: UInt64
@@ -14,11 +14,11 @@ package struct AuditedRow: Hashable, Sendable {
     }
 
     package struct Cell: Hashable, Sendable {
-        /// In lower case: nodes may spell it differently.
+        /// In lower case, because nodes may capitalise it differently.
         package var column: String
         package var columnVersion: UInt64
         package var mark: Mark
-        /// As it was written, whatever the column shows.
+        /// The value as it was written, which may differ from what the column returns.
         package var value: Value
 
         package init(column: String, columnVersion: UInt64, mark: Mark, value: Value) {
@@ -29,7 +29,7 @@ package struct AuditedRow: Hashable, Sendable {
         }
     }
 
-    /// What a node has to know of a version that it gives a row back to.
+    /// The bookkeeping that a node needs to attach a repaired row to one of its versions.
     package struct Origin: Hashable, Sendable {
         package var actor: ActorID
         package var version: UInt64
@@ -46,11 +46,11 @@ package struct AuditedRow: Hashable, Sendable {
 
     /// The packed primary key.
     package var key: [UInt8]
-    /// Odd: the row is there; even: it was deleted; 0: nobody knows of it.
+    /// Odd if the row exists, even if it is deleted, 0 if it is unknown.
     package var causalLength: UInt64
-    /// By column.
+    /// Ordered by column.
     package var cells: [Cell]
-    /// What the row was created, or deleted, by, where that was noted. Not compared: some nodes may do without.
+    /// The write that inserted or deleted the row, if recorded. It is not compared, because some nodes may not have it.
     package var sentinel: Mark?
     package var origins: [Origin] = []
 
@@ -63,7 +63,7 @@ package struct AuditedRow: Hashable, Sendable {
 
     package var isThere: Bool { causalLength & 1 == 1 }
 
-    /// Equal for rows that are the same: of a row that is not there nothing else counts.
+    /// Equal for equal rows. All rows that do not exist have the digest 0.
     package var digest: UInt64 {
         guard isThere else { return 0 }
         var hasher = Fingerprint.Hasher(seed: 0x6175_6469)
@@ -80,7 +80,7 @@ package struct AuditedRow: Hashable, Sendable {
         return hasher.finish().low | 1
     }
 
-    /// Moves with whatever is written to the row, also where it is not there: a row that was deleted again is another one.
+    /// Changes with every write to the row. Unlike `digest`, it also changes when a row is re-inserted and deleted again.
     package var stamp: UInt64 {
         var hasher = Fingerprint.Hasher(seed: 0x7374_616D)
         hasher.combine(digest)
@@ -92,6 +92,6 @@ package struct AuditedRow: Hashable, Sendable {
         return hasher.finish().low
     }
 
-    /// The versions that the row is made of.
+    /// The writes that the row consists of.
     package var marks: [Mark] { cells.map(\.mark) + (sentinel.map { [$0] } ?? []) }
 }

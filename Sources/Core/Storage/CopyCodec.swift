@@ -1,5 +1,4 @@
-/// Tasks and results as bytes, between a node and its own store and in event logs: a tag, then the fields in the order of their
-/// declaration.
+/// Tags of the snapshot tasks and results in event logs and in the public store enums. The fields follow the tag in declaration order.
 private enum CopyTaskTag: UInt8 {
     case assess = 1
     case write, install, dropTaken, estimate, make, read, dropMade
@@ -58,7 +57,7 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func readCopyTask() throws(MalformedInput) -> CopyTask {
-        let tag: CopyTaskTag = try readCase("task of a copy")
+        let tag: CopyTaskTag = try readCase("snapshot task")
         switch tag {
         case .assess: return .assess
         case .write: return .write(offset: try readVarint(), Array(try readBytes()))
@@ -74,7 +73,7 @@ extension ByteReader {
     }
 
     mutating func readCopyResult() throws(MalformedInput) -> CopyResult {
-        let tag: CopyResultTag = try readCase("result of a copy")
+        let tag: CopyResultTag = try readCase("snapshot result")
         switch tag {
         case .done: return .done
         case .facts:

@@ -1,29 +1,30 @@
-/// What giving or taking a copy asks of a store (`docs/internals/snapshot-transfer.md`). A store keeps one copy that it has made, and one
-/// that it is given.
+/// One step of a snapshot transfer for the store (`docs/internals/snapshot-transfer.md`). A store keeps at most one outgoing and one
+/// incoming snapshot.
 ///
-/// Whatever goes wrong short of a broken storage is answered with `CopyResult.refused`.
+/// Any problem short of a storage failure is reported as `SnapshotResult.refused`.
 package enum CopyTask: Hashable, Sendable {
-    /// Taker: could a copy be installed here? The answer is `facts`.
+    /// Receiver: checks whether a snapshot could be installed. The result is `facts`.
     case assess
-    /// Taker: the next bytes of the copy, behind those before; a new copy begins at 0. The answer is `done`.
+    /// Receiver: appends bytes to the incoming snapshot. Offset 0 starts a new one. The result is `done`.
     case write(offset: UInt64, [UInt8])
-    /// Taker: put the copy in place of the rows, keeping whatever it lacks, and drop it. The answer is `installed`.
+    /// Receiver: replaces the rows with the incoming snapshot, keeps the local data that it lacks, and deletes it. The result is
+    /// `installed`.
     case install
-    /// Taker: drop what has come. The answer is `done`.
+    /// Receiver: deletes the incoming snapshot. The result is `done`.
     case dropTaken
-    /// Giver: could a copy be made here, and how much of the database are these versions? The answer is `facts`.
+    /// Sender: checks whether a snapshot could be made, and how much of the database these versions are. The result is `facts`.
     case estimate([ReadRequest.Want])
-    /// Giver: make some more of the copy, or the beginning of a new one. The answer is `made`.
+    /// Sender: produces the next part of the outgoing snapshot, or starts a new one. The result is `made`.
     case make(isFirst: Bool)
-    /// Giver: bytes that were made; those before `keepingFrom` will not be read again. The answer is `piece`.
+    /// Sender: reads from the outgoing snapshot. Bytes before `keepingFrom` will not be read again. The result is `piece`.
     case read(offset: UInt64, count: Int, keepingFrom: UInt64 = 0)
-    /// Giver: drop what was made. The answer is `done`.
+    /// Sender: deletes the outgoing snapshot. The result is `done`.
     case dropMade
 
-    /// What is kept of a copy that is made in step with its taker: a window behind, one ahead, and some blocks of the usual size.
+    /// The buffer for a snapshot that is produced in step with its receiver: one window behind, one ahead, and a few ordinary blocks.
     package static let bytesInStep = (2 * CopyLimits.window + 8) * CopyLimits.pieceBytes.upperBound
 
-    /// Tasks of a taker are for the writer, in their order. Those of a giver only read, and come one at a time.
+    /// A receiver's tasks run on the writer, in order. A sender's tasks only read, and come one at a time.
     package var isOfTaker: Bool {
         switch self {
         case .assess, .write, .install, .dropTaken: true
@@ -32,14 +33,14 @@ package enum CopyTask: Hashable, Sendable {
     }
 }
 
-/// What a store says of its database, for the decision about a copy.
+/// What a store reports about its database, so that sync can decide whether a snapshot transfer is possible and worthwhile.
 package struct CopyFacts: Hashable, Sendable {
-    /// Of the replicated tables: a copy fits where it is equal.
+    /// A hash of the replicated tables' schema. A snapshot can be installed only where it is equal.
     package var shape: UInt64
-    /// Bytes that are free on its disk.
+    /// The free disk space in bytes.
     package var room: UInt64
     package var databaseBytes: UInt64 = 0
-    /// What the versions that were asked about have written, and all versions of which something is left; in cells.
+    /// The number of cells written by the requested versions, and by all versions that still have data.
     package var wantedCells: UInt64 = 0
     package var allCells: UInt64 = 0
 
@@ -48,9 +49,9 @@ package struct CopyFacts: Hashable, Sendable {
         self.room = room
     }
 
-    /// Whether a copy is cheaper than those versions. It moves every cell, at about half of what a cell costs in a version.
+    /// Whether a snapshot is cheaper than the requested versions. It transfers every cell, at about half the cost per cell.
     ///
-    /// - Parameter least: bytes of versions below which nothing is worth a copy.
+    /// - Parameter least: the size of the versions below which a snapshot is never worthwhile.
     package func isWorthCopy(least: Int) -> Bool {
         guard allCells > 0, wantedCells >= allCells - allCells / 2 else { return false }
         let wantedBytes = allCells.dividingFullWidth(databaseBytes.multipliedFullWidth(by: min(wantedCells, allCells))).quotient
@@ -58,49 +59,50 @@ package struct CopyFacts: Hashable, Sendable {
     }
 }
 
-/// What has come of a `CopyTask`.
+/// The store's result for a `SnapshotTask`.
 package enum CopyResult: Hashable, Sendable {
     case done
     case facts(CopyFacts)
-    /// So many bytes of the copy are there by now. It is urgent when the snapshot that it reads has let the write-ahead log grow long.
+    /// The size of the snapshot so far. `isUrgent` means that its read transaction has let the WAL grow long.
     case made(bytes: UInt64, isWhole: Bool, isUrgent: Bool = false)
     case piece([UInt8])
-    /// For the node's ledger.
+    /// The changes for the node's ledger.
     case installed([LedgerChange])
-    /// Nothing has changed in the database, and why.
+    /// The task was refused for this reason, and the database is unchanged.
     case refused(String)
 }
 
-/// Every bound of copies, by name.
+/// The limits and timeouts of snapshot transfers.
 package enum CopyLimits {
-    /// Bytes of a piece.
+    /// The allowed sizes of a piece.
     package static let pieceBytes = (1 << 10)...(256 << 10)
-    /// Pieces that are on their way, or wait for the taker's disk.
+    /// The maximum number of pieces that are in flight or waiting for the receiver's disk.
     package static let window = 16
-    /// Ranges of lacking versions that a giver is told.
+    /// The maximum number of missing version ranges in a request.
     package static let wants = 16_384
-    /// Nodes that a giver serves at a time; they share one copy.
+    /// The maximum number of concurrent receivers. They share one snapshot.
     package static let takers = 2
-    /// A copy is given to further nodes for so long after it was begun. No other one is made while it is kept.
+    /// How long after its start a snapshot is offered to further receivers. No other snapshot is made while it is kept.
     package static let freshness = Duration.seconds(60)
-    /// Bytes of a copy that are made whatever its taker does: so many times `SyncConfiguration.copyBytes`, and so many at most.
+    /// The sender produces `sharedFactor` times `SyncConfiguration.copyBytes`, at most `sharedBytes`, without waiting for the receiver.
     package static let sharedFactor: UInt64 = 32
     package static let sharedBytes: UInt64 = 256 << 20
-    /// Making waits for a taker that has had so many bytes for each second after the first few. That bounds how long a snapshot is held.
+    /// The sender waits only for a receiver that takes this many bytes per second after `headStart`. This bounds how long the read
+    /// transaction stays open.
     package static let leastPace: UInt64 = 32 << 20
     package static let headStart = Duration.seconds(10)
-    /// A copy of which nothing was read for so long is dropped. Longer than a taker tries to resume.
+    /// A snapshot that has not been read for this long is deleted. This is longer than a receiver tries to resume.
     package static let keeping = Duration.seconds(90)
-    /// A transfer that has brought no piece for so long is given up.
+    /// A transfer without a new piece for this long is abandoned.
     package static let stall = Duration.seconds(60)
-    /// Until a copy is thought of again: after a no or a transfer that failed, and after one that came and could not be installed.
+    /// The pause before the next attempt: `pause` after a declined or failed transfer, `longPause` after a failed install.
     package static let pause = Duration.seconds(60)
     package static let longPause = Duration.seconds(3_600)
-    /// In place of `pause` where a giver was busy: one that gives in step is free as soon as its taker is through.
+    /// Replaces `pause` if a sender was busy, because a sender that works in step is free as soon as its receiver has finished.
     package static let busyPause = Duration.seconds(5)
-    /// Nearer members that a taker tries before it asks the one that it is talking to.
+    /// The number of nearer members that a receiver tries before it asks its current sync server.
     package static let detours = 3
-    /// Times the size of the giver's database that must be free: at the taker for the copy, the log and the rows.
+    /// The free space required, as a multiple of the sender's database size. The receiver needs it for the snapshot, the WAL and the rows.
     package static let takerRoom: UInt64 = 3
     package static let giverRoom: UInt64 = 2
 }

@@ -1,18 +1,19 @@
-/// What a node does about a process that runs, or ran, on a copy of its database (`docs/internals/version-numbers.md`, "Twins").
+/// What a node's store must do when another process runs, or ran, on a clone of its database and so shares its actor ID
+/// (`docs/internals/version-numbers.md`).
 package struct Parting: Hashable, Sendable {
     package enum Step: Hashable, Sendable {
-        /// The other one was started earlier: this database takes a new identity, for which its process starts anew.
+        /// The other process started first: this database takes a new actor ID, and its process restarts.
         case giveUpIdentity
-        /// This database keeps the identity, and gives new numbers to what it wrote since the copy.
+        /// This database keeps the actor ID, and renumbers the versions that it wrote after the cloning.
         case renumber
     }
 
     package var step: Step
-    /// Versions above this one were written since the copy.
+    /// Versions above this one were written after the cloning.
     package var floor: UInt64
     /// When the other process was started, in milliseconds since 1970.
     package var copy: UInt64
-    /// Where the other one runs under this identity; nil when it has taken another one already.
+    /// The address at which the other process uses this actor ID; nil if it has already taken a new one.
     package var address: Address?
 
     package init(step: Step, floor: UInt64, copy: UInt64, address: Address?) {

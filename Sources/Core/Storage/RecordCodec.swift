@@ -1,8 +1,8 @@
-/// What the parts of events and effects have in common in a log, beyond the encodings of `docs/reference/wire-format.md`.
+/// Encodings that event logs use in addition to those of `docs/reference/wire-format.md`.
 extension ByteWriter {
     package mutating func writeInteger(_ value: Int) { writeSignedVarint(Int64(value)) }
 
-    /// Whole seconds and the attoseconds beyond them: nothing is rounded.
+    /// Writes seconds and attoseconds, without rounding.
     package mutating func write(_ duration: Duration) {
         let (seconds, attoseconds) = duration.components
         writeSignedVarint(seconds)
@@ -42,7 +42,7 @@ extension ByteReader {
         return Duration(secondsComponent: seconds, attosecondsComponent: attoseconds)
     }
 
-    /// A case of an enumeration that stands as its number.
+    /// Reads an enum case from its one-byte raw value.
     package mutating func readCase<Case: RawRepresentable<UInt8>>(_ what: StaticString) throws(MalformedInput) -> Case {
         let number = try readByte()
         guard let found = Case(rawValue: number) else { throw MalformedInput("\(what) \(number) is not known") }
@@ -64,7 +64,7 @@ extension ByteReader {
         return first...last
     }
 
-    /// A list of things that take `least` bytes each at least: no memory is taken for a count that the bytes cannot fill.
+    /// Reads a list whose elements take at least `least` bytes each. A count that the input cannot fill allocates nothing.
     package mutating func readList<Element>(
         of what: StaticString, least: Int, _ read: (inout ByteReader) throws(MalformedInput) -> Element
     ) throws(MalformedInput) -> [Element] {

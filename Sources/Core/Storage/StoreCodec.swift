@@ -1,4 +1,4 @@
-/// Store operations and their results in a log: a tag, then the fields in the order of their declaration.
+/// Tags of the store operations and results in event logs. The fields follow the tag in declaration order.
 private enum OperationTag: UInt8 {
     case apply = 1
     case read = 2

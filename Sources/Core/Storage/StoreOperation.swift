@@ -1,10 +1,10 @@
-/// Storage work that a node asks for. The answer comes as `Event.stored` with the same token.
+/// Storage work that a node requests. The engine reports the result as `Event.stored` with the same token.
 public enum StoreOperation: Hashable, Sendable {
-    /// Merge or buffer chunks from peers, and note versions as empty, in one transaction.
+    /// Merges or buffers chunks from peers and records empty versions, in one transaction.
     case apply(chunks: [Chunk], empties: [EmptyVersions])
-    /// Read versions for a peer that syncs.
+    /// Reads versions for a peer that is syncing.
     case read(ReadRequest)
-    /// Replace the persisted member list, from which a restarted node finds its peers.
+    /// Replaces the persisted member list, from which a restarted node finds its peers.
     case saveMembers([MemberRecord])
 }
 
@@ -15,7 +15,7 @@ public struct StoreToken: Hashable, Sendable, Comparable {
     public static func < (left: StoreToken, right: StoreToken) -> Bool { left.number < right.number }
 }
 
-/// Which versions a peer lacks, and how much of them may be sent at once.
+/// A request to read the versions that a peer lacks, with a limit on the size of the response.
 public struct ReadRequest: Hashable, Sendable {
     public var wants: [Want]
     /// Stop before the chunk that would exceed this many body bytes, but send at least one.
@@ -28,26 +28,26 @@ public struct ReadRequest: Hashable, Sendable {
         self.byteLimit = byteLimit
     }
 
-    /// In the order in which they are to be served; within a want the highest version comes first.
+    /// Some versions, or part of one version. Wants are served in order, and within a want the highest version comes first.
     public enum Want: Hashable, Sendable {
         case versions(ActorID, ClosedRange<UInt64>)
         case sequences(ActorID, version: UInt64, IntervalSet)
     }
 }
 
-/// What became of a `StoreOperation`.
+/// The outcome of a `StoreOperation`.
 public enum StoreResult: Hashable, Sendable {
-    /// The transaction committed. `changes` holds for the node's copy of the ledger; `refused` names chunks that were
-    /// malformed or do not fit the schema: they are not known, and may be offered again.
+    /// The transaction committed. The node applies `changes` to its ledger. The `refused` chunks were malformed or do not fit the schema;
+    /// they stay unknown and may be offered again.
     case applied(changes: [LedgerChange], refused: [RefusedChunk])
-    /// Chunks and empty versions for the peer; `remaining` is what the byte limit left over.
+    /// Chunks and empty versions for the peer. `remaining` did not fit the byte limit.
     case read(chunks: [Chunk], empties: [EmptyVersions], remaining: [ReadRequest.Want])
     case savedMembers
-    /// Nothing happened. The node may try again.
+    /// The operation had no effect. The node may retry it.
     case failed(reason: String)
 }
 
-/// A chunk that the store did not take.
+/// A chunk that the store refused to merge, and the reason.
 public struct RefusedChunk: Hashable, Sendable {
     /// What the node needs to know about a refusal. The raw values are written to event logs.
     package enum Cause: UInt8, Hashable, Sendable {
@@ -55,17 +55,17 @@ public struct RefusedChunk: Hashable, Sendable {
         case other = 0
         /// The chunk has to wait for a schema or a paused table, and no more chunks are kept. It is requested again when that changes.
         case noRoomToWait = 1
-        /// The peer had dropped what the chunk should have brought. Another peer may have it; otherwise the store takes the chunk as it
-        /// is after half a minute.
+        /// The peer had dropped columns that the chunk should have included. Another peer may have them; otherwise the store accepts the
+        /// chunk as it is after 30 seconds.
         case incomplete = 2
-        /// The chunk changes a row whose deletion may have been forgotten. It is requested again after growing pauses.
+        /// The chunk changes a row whose tombstone may have been removed. It is requested again after growing pauses.
         case forgottenDeletion = 3
         /// Merging the version crashed the process. It is requested again after `StoreUpdate.mayAcceptRefused`.
         case quarantined = 4
     }
 
     public var id: ChunkID
-    /// For people; nothing depends on its wording.
+    /// For display only. No code depends on its wording.
     public var reason: String
     package var cause: Cause
 

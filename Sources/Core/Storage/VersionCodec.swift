@@ -1,14 +1,15 @@
 /// Upper bounds on the lists that a decoder accepts.
 package enum ListLimits {
-    /// Lists in one frame are refused beyond this, whatever our own limits for writing are: each entry costs a look at every
-    /// range that was asked for.
+    /// Longer lists in a frame are rejected, whatever this node's own limits for sending are, because each entry is checked against every
+    /// requested range.
     static let listLimit = 65_536
-    /// Ranges of one set of intervals are refused beyond this.
+    /// Interval sets with more ranges are rejected.
     static let intervalLimit = 1_048_576
 }
 
 extension ByteReader {
-    /// A count of things of at least `least` bytes each: checked before memory is taken for what a peer merely claims.
+    /// Reads the count of a list whose elements take at least `least` bytes each, and checks it against the remaining input before the
+    /// caller allocates memory.
     package mutating func readListCount(
         of what: StaticString, least: Int, limit: Int = ListLimits.listLimit
     ) throws(MalformedInput) -> Int {
@@ -17,7 +18,7 @@ extension ByteReader {
         return count
     }
 
-    /// First version, then how many follow it.
+    /// Reads the first version, then the number of versions that follow it.
     package mutating func readVersionRange() throws(MalformedInput) -> ClosedRange<UInt64> {
         let first = try readVarint()
         let (last, overflow) = first.addingReportingOverflow(try readVarint())
@@ -37,15 +38,15 @@ extension ByteReader {
             case 1:
                 let version = try readVarint()
                 let sequences = try readIntervals()
-                guard version > 0, !sequences.isEmpty else { throw MalformedInput("a wanted piece of version 0, or of nothing") }
+                guard version > 0, !sequences.isEmpty else { throw MalformedInput("a requested part of a version is empty or has version 0") }
                 wants.append(.sequences(actor, version: version, sequences))
-            default: throw MalformedInput("a want of kind \(kind)")
+            default: throw MalformedInput("unknown kind \(kind) of requested range")
             }
         }
         return wants
     }
 
-    /// Ascending ranges: for each the distance from the last one's end, then how many numbers follow its first.
+    /// Reads ascending ranges, each as its distance from the previous range and the count of numbers after its first.
     package mutating func readIntervals(limit: Int = ListLimits.intervalLimit) throws(MalformedInput) -> IntervalSet {
         let count = try readListCount(of: "intervals", least: 2, limit: limit)
         var result = IntervalSet()
@@ -90,7 +91,7 @@ extension ByteWriter {
         for range in set.ranges {
             writeVarint(range.lowerBound - next)
             writeVarint(range.upperBound - range.lowerBound)
-            // Ranges never touch, so the next one starts two further on at the earliest.
+            // Ranges are never adjacent, so the next one starts at least two numbers later.
             next = range.upperBound &+ 2
         }
     }

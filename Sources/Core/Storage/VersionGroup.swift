@@ -32,7 +32,7 @@ package struct VersionGroup {
 }
 
 extension Chunk {
-    /// The chunk needs no other version. A pause or a resumption is never withheld, because it may be what makes room for the rest.
+    /// The chunk depends on no other version. A pause or resume is never withheld, because it may be what lets the rest be stored.
     package var isIndependent: Bool { ties == .none || PauseSwitches.thrown(by: body) != nil }
 }
 

@@ -1,51 +1,51 @@
-/// Compares what this node has on disk with what its peers have, row by row: equal bookkeeping is not equal data.
+/// Compares this node's rows with those of its peers, because equal ledgers do not prove equal data.
 ///
-/// A pass goes over all tables in slices. Each rides on a session that has brought all that the server had: the server tells its rows where
-/// the digest of a range differs. A row that is another one there is a *suspect*. It is asked of more members, until most of them agree;
-/// only answers of nodes count that know every version which the row is made of here, and that have not dropped or forgotten what it is
-/// about (`AuditDoubt`). Each node mends its own rows, and nobody else's.
+/// A pass goes through all tables in slices, on sync sessions that have fetched everything from their server. The server returns its rows
+/// for each range whose digest differs. A row that differs becomes a *suspect*, and further members are asked to vote on it. A vote counts
+/// only if the member has every version that the local row consists of, and has neither dropped the columns nor removed relevant tombstones
+/// (`AuditUncertainty`). Each node repairs only its own rows.
 struct Audit: Sendable {
-    /// What the exchange that is under way waits for.
+    /// What the current exchange is waiting for.
     enum Step: Sendable {
-        /// Our store, for the next rows.
+        /// The local store, for the digests of the next slice.
         case surveying
-        /// The server, for rows that differ.
+        /// The server, for its rows in the ranges that differ.
         case asking(AuditSurvey, AuditAnswer?)
-        /// Our store, for our rows of those ranges.
+        /// The local store, for its rows in those ranges.
         case comparing(AuditSurvey, AuditAnswer)
-        /// The server, for how it has suspects.
+        /// The server, for its votes on the suspects.
         case voting(AuditQuestion, AuditAnswer?)
     }
 
-    /// A row that somebody has otherwise than we.
+    /// A row that differs at some peer.
     struct Suspect: Sendable {
         var table: String
         var shape: UInt64
         var row: AuditedRow
         var votes: [(voter: ActorID, row: AuditedRow)] = []
-        /// Members that were asked and cannot know.
+        /// The members that were asked and cannot know the row's true state.
         var doubts: [(voter: ActorID, reason: AuditDoubt)] = []
-        /// Sessions that there have been since it was found.
+        /// The number of sessions since the row was found.
         var sessions = 0
     }
 
-    /// Rows that are looked into at a time. Where there are more, the slice is compared again once these are decided.
+    /// The maximum number of rows investigated at a time. If a slice has more, it is compared again once these are decided.
     static let suspectLimit = 32
-    /// Rows of one slice that are looked into at most; the next pass finds the others.
+    /// The maximum number of rows investigated per slice. The next pass finds the rest.
     static let slicedLimit = 4_096
-    /// Members whose answers stand for the cluster.
+    /// The number of members whose votes decide.
     static let voters = 4
-    /// Sessions after which a suspect is left to the next pass: somebody who should tell of it cannot.
+    /// After this many sessions without enough votes, a suspect is left to the next pass.
     static let sessionLimit = 32
-    /// Slices of one session.
+    /// The maximum number of slices per session.
     static let slices = 64
-    /// Rows of one table that nobody can mend, after which a pass goes on with the next table: there may be as many as the table has.
+    /// After this many undecidable rows in one table, the pass skips to the next table, because every row may be affected.
     static let doubtfulLimit = 64
 
     let interval: Duration
-    /// When the next pass begins; nil before the start.
+    /// When the next pass begins; nil before the node starts.
     private(set) var nextPass: Instant?
-    /// The session that is used, and what it waits for.
+    /// The session that the audit is using.
     private(set) var session: SessionID?
     var step = Step.surveying
     /// The session's server has been asked about the current suspects.
@@ -54,21 +54,21 @@ struct Audit: Sendable {
     private var serial: UInt64 = 0
     private(set) var slicesLeft = 0
     private var place = AuditPlace()
-    /// Keys of the present slice that were suspects: those that still differ would be found again and again.
+    /// The keys in the current slice that have been suspects. Without this, a row that still differs would be found again and again.
     private var examined: Set<[UInt8]> = []
-    /// What the last comparison had no room for: rows, and ranges of which more follows.
+    /// The number of rows and truncated ranges that the last comparison could not investigate.
     private var overflow: UInt64 = 0
-    /// The session goes on when the store has answered to all decisions.
+    /// The session continues once the store has carried out all decisions.
     private(set) var isWaiting = false
-    /// The slice has more suspects than were looked into.
+    /// The slice has more differing rows than were investigated, so it will be compared again.
     private(set) var isStaying = false
-    /// Rows of the present table of which nobody can tell, or some cannot know, who is right.
+    /// The number of undecidable or uncertain rows in the current table.
     private var doubtful = (table: "", rows: 0)
     private var passBegan: Instant?
-    /// Somebody waits for the end of the pass.
+    /// An operator requested this pass and is waiting for it.
     private(set) var isHurried = false
     var suspects: [Suspect] = []
-    /// What our store has been asked to do about rows, by the number of the question.
+    /// The outstanding repairs, by the serial number of their store task.
     var decisions: [UInt64: Decision] = [:]
     private(set) var status = AuditStatus()
 
@@ -79,7 +79,7 @@ struct Audit: Sendable {
         nextPass = now + interval
     }
 
-    /// Begins a pass at once, in place of one that is under way.
+    /// Starts a pass immediately, replacing any that is in progress.
     mutating func hurry(now: Instant) {
         isHurried = true
         isStaying = false
@@ -87,7 +87,7 @@ struct Audit: Sendable {
         nextPass = now
     }
 
-    /// True while a pass is under way, or when one is to begin.
+    /// Starts a pass if one is due, and returns true while a pass is in progress.
     mutating func isWanted(now: Instant) -> Bool {
         if passBegan == nil, let nextPass, nextPass <= now {
             passBegan = now
@@ -113,7 +113,7 @@ struct Audit: Sendable {
 
     // MARK: Slices
 
-    /// The next slice of the pass; nil when there is none for now.
+    /// The task for the next slice; nil if the pass cannot continue now.
     mutating func nextSlice() -> AuditTask? {
         guard passBegan != nil, slicesLeft > 0, !isFull, !isStaying || (suspects.isEmpty && decisions.isEmpty) else { return nil }
         slicesLeft -= 1
@@ -123,7 +123,7 @@ struct Audit: Sendable {
 
     private var isFull: Bool { suspects.count + decisions.count >= Self.suspectLimit }
 
-    /// True when there is more to compare once the store has done what was decided. The session waits for that.
+    /// Returns true if the session should wait for the outstanding repairs, because there is more to compare afterwards.
     mutating func waitForStore() -> Bool {
         isWaiting = (isStaying || isFull) && suspects.isEmpty && !decisions.isEmpty
         return isWaiting
@@ -137,7 +137,7 @@ struct Audit: Sendable {
         status.table = survey.table
     }
 
-    /// All rows were looked at. The pass is over once nothing is left to be decided.
+    /// Called when all rows have been compared. The pass ends once no suspects and repairs remain.
     mutating func finishPass(now: Instant) {
         guard let began = passBegan, suspects.isEmpty, decisions.isEmpty else { return }
         passBegan = nil
@@ -146,7 +146,8 @@ struct Audit: Sendable {
         status.endPass(at: now)
     }
 
-    /// Takes the rows that differ among those that both sides told of the same ranges. The slice is passed once it has no more of them.
+    /// Compares both sides' rows of the same ranges and records those that differ. The pass moves on once the slice has no further
+    /// differences.
     mutating func compare(_ ours: AuditAnswer, _ theirs: AuditAnswer, _ survey: AuditSurvey) {
         let known = examined.count
         overflow = 0
@@ -163,13 +164,13 @@ struct Audit: Sendable {
 
     private mutating func findSuspects(_ ours: AuditAnswer, _ theirs: AuditAnswer, _ survey: AuditSurvey) {
         for range in theirs.ranges {
-            // Our store was asked for these ranges alone, in their order.
+            // The local store was asked for the same ranges, in the same order.
             guard let own = ours.ranges.first(where: { $0.index == range.index }) else { continue }
             if own.isCut || range.isCut { overflow += 1 }
             var rows = Dictionary(own.rows.map { ($0.key, $0) }, uniquingKeysWith: { first, _ in first })
             for row in range.rows {
                 let mine = rows.removeValue(forKey: row.key)
-                // Behind the last row of a range that was cut nobody knows.
+                // The rows after the end of a truncated range are unknown.
                 if mine == nil, own.isCut { continue }
                 if mine?.digest ?? 0 != row.digest {
                     suspect(mine ?? AuditedRow(key: row.key, causalLength: 0, cells: [], sentinel: nil), survey)
@@ -193,9 +194,9 @@ struct Audit: Sendable {
 
     // MARK: Votes
 
-    /// What is still to be asked of a member, of one table; nil when nothing is.
+    /// The question about the suspects of one table that a member has not voted on; nil if there are none.
     ///
-    /// Whoever does not answer lacks something, or has another schema. It is asked again in another session.
+    /// A member that does not vote lacks some version or has a different schema. It is asked again in a later session.
     mutating func question(for voter: ActorID) -> AuditQuestion? {
         guard let first = suspects.first(where: { !$0.isAnswered(by: voter) }) else { return nil }
         var question = AuditQuestion(table: first.table, shape: first.shape)
@@ -221,21 +222,21 @@ struct Audit: Sendable {
         }
     }
 
-    /// Somebody who has not told how it has a suspect.
+    /// True if the member has not voted on some suspect.
     func needsVote(of member: ActorID) -> Bool { suspects.contains { !$0.isAnswered(by: member) } }
 
-    /// What our store is to do about a suspect.
+    /// What the local store has to do about a suspect.
     struct Decision {
         var task: AuditTask
         var name: AuditStatus.Finding
-        /// Nobody can tell who is right: the store only looks whether the row is still the same.
+        /// The vote was inconclusive, so the store only checks that the row is unchanged.
         var isOpen = false
     }
 
-    /// Decides about the suspects that enough members have told of. Returns what is to be mended here, or looked at again.
+    /// Decides on the suspects that have enough votes. Returns the rows to repair or to recheck.
     ///
     /// - Parameters:
-    ///   - others: alive members besides this one.
+    ///   - others: the number of other present members.
     ///   - knows: whether a version is complete here.
     mutating func decide(own: ActorID, others: Int, knows: (AuditedRow.Mark) -> Bool) -> [Decision] {
         var decisions: [Decision] = []
@@ -243,7 +244,7 @@ struct Audit: Sendable {
         let wanted = max(1, min(others, Self.voters))
         suspects.removeAll { suspect in
             guard suspect.votes.count + suspect.doubts.count >= wanted else { return false }
-            // What others know and we do not explains the difference.
+            // A voter has a version that this node lacks, which explains the difference.
             guard suspect.votes.allSatisfy({ $0.row.marks.allSatisfy(knows) }) else { return true }
             var name = AuditStatus.Finding(table: suspect.table, key: suspect.row.key)
             if !suspect.doubts.isEmpty { doubted.append(suspect.table) }
@@ -263,7 +264,7 @@ struct Audit: Sendable {
         return decisions
     }
 
-    /// The store has answered to a decision; nil when it failed.
+    /// Records the store's result for a decision. The result is nil if the store failed.
     mutating func settled(_ decision: Decision, _ result: AuditResult?) {
         guard let result else {
             status.left += 1
@@ -275,7 +276,7 @@ struct Audit: Sendable {
             name.cause = .init(doubt)
             return status.add(name)
         }
-        // A row that was written meanwhile is another case.
+        // If the row was written in the meantime, the decision no longer applies.
         guard case .repaired(let reason) = result else { return }
         if decision.isOpen {
             noteDoubt(decision.name.table)
@@ -288,7 +289,7 @@ struct Audit: Sendable {
     }
 
     func checkInvariants() {
-        precondition(suspects.count + decisions.count <= Self.suspectLimit, "suspects of the audit are within their bound")
+        precondition(suspects.count + decisions.count <= Self.suspectLimit, "the number of audit suspects exceeds its limit")
     }
 }
 

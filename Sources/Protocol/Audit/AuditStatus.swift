@@ -1,20 +1,20 @@
-/// What the comparison with other replicas has found since the node started.
+/// What audits, the row-by-row comparisons with other replicas, have found since the node started.
 public struct AuditStatus: Hashable, Sendable {
-    /// A row about which nobody can tell who is right.
+    /// A row that differs between nodes, for which the audit cannot decide which is right.
     public struct Finding: Hashable, Sendable {
         /// In lower case.
         public var table: String
         /// The packed primary key.
         public var key: [UInt8]
-        /// Why nobody can tell.
+        /// Why the audit cannot decide.
         public internal(set) var cause = Cause.differs
 
         public enum Cause: String, Hashable, Sendable {
-            /// The row has different values, and neither is that of most nodes or of its author.
+            /// The row's values differ, and neither a majority nor the row's writer decides between them.
             case differs
-            /// Other nodes have something that this one lost when the table, or a column, was dropped here and made again.
+            /// Other nodes have data that this node lost when the table or a column was dropped and recreated here.
             case dropped
-            /// The row is at some nodes and not at others, where deletions have been forgotten since it was written.
+            /// The row exists on some nodes but not on others, which have removed tombstones since it was written.
             case forgotten
 
             init(_ doubt: AuditDoubt) {
@@ -45,51 +45,51 @@ public struct AuditStatus: Hashable, Sendable {
         }
     }
 
-    /// Rows that were compared.
+    /// The number of rows compared.
     public internal(set) var rows: UInt64 = 0
     /// The table that was compared last.
     public internal(set) var table = ""
-    /// Passes over all tables that were finished.
+    /// The number of completed passes over all tables.
     public private(set) var passes: UInt64 = 0
     public private(set) var lastPass: Instant?
-    /// Rows that were another one at most other nodes, and that are as theirs now.
+    /// The number of rows that differed from the majority and were repaired.
     public internal(set) var repaired: UInt64 = 0
-    /// Such rows that could not be mended; the next pass tries again.
+    /// The number of such rows that could not be repaired. The next pass retries them.
     public internal(set) var refused: UInt64 = 0
-    /// Rows that another node has otherwise than most. That node mends them.
+    /// The number of rows in which another node differs from the majority. That node repairs them.
     public internal(set) var elsewhere: UInt64 = 0
-    /// Rows that differ, as far as they were counted, and that the present pass, or the last one, could not look into; the next one tries.
+    /// A lower bound on the differing rows that the current or last pass could not investigate. The next pass retries them.
     public internal(set) var left: UInt64 = 0
-    /// What the present pass, or the last one, left open.
+    /// The rows that the current or last pass could not decide.
     public private(set) var unresolved: [Finding] = []
     private var found: [Finding] = []
 
-    /// Findings that are remembered; more are not named.
+    /// The maximum number of findings that are listed.
     static let findingLimit = 64
 
     public init() {}
 
-    /// Moves when something was found.
+    /// Changes when the audit finds something.
     public var findings: UInt64 { repaired &+ refused &+ UInt64(unresolved.count) }
 
-    /// What is left for an operator, and what to do about it; nil when nothing is.
+    /// Describes the findings that need an operator, and what to do about them; nil if there are none.
     public var openText: String? {
         var sentences: [String] = []
         if refused > 0 || unresolved.contains(where: { $0.cause == .differs }) {
             sentences.append(
-                "rows\(tables(.differs)) are other ones at other nodes, and nobody can tell which are right: "
-                    + "`patina cluster audit` names them; write them again as they should be")
+                "rows\(tables(.differs)) differ between nodes, and the audit cannot determine which values are right: list "
+                    + "them with `patina cluster audit`, then write them again with the correct values")
         }
         if unresolved.contains(where: { $0.cause == .dropped }) {
             sentences.append(
-                "rows\(tables(.dropped)) lack here what other nodes have, because the table or a column was dropped here and made again: "
-                    + "to get it back, stop this node, move its database away, and let it join anew")
+                "rows\(tables(.dropped)) are missing data that other nodes have, because the table or a column was dropped and "
+                    + "recreated on this node: to restore the data, stop this node, move its database away, and let it rejoin")
         }
         if unresolved.contains(where: { $0.cause == .forgotten }) {
             sentences.append(
-                "rows\(tables(.forgotten)) are at some nodes and not at others, which may have forgotten that they were deleted "
-                    + "(db.tombstone_retention_secs): delete them, or insert them again; a node that was away for more than half of that "
-                    + "time, or came from an older backup, should join anew with an empty database")
+                "rows\(tables(.forgotten)) exist on some nodes but not on others, which may have removed their tombstones "
+                    + "(db.tombstone_retention_secs): delete the rows or insert them again; a node that was away for more than half "
+                    + "of the retention time, or was restored from an older backup, should rejoin with an empty database")
         }
         return sentences.isEmpty ? nil : sentences.joined(separator: "; ")
     }

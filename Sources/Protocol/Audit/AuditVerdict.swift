@@ -1,11 +1,11 @@
 extension Audit.Suspect {
     enum Verdict {
-        /// Nobody differs any more.
+        /// All voters now agree with this node.
         case same
-        /// The row is right as it is here, as far as anybody can tell.
+        /// The local row is right, as far as the votes show.
         case ours
         case theirs(AuditedRow)
-        /// Nobody can tell.
+        /// The votes are inconclusive.
         case open(AuditStatus.Finding.Cause)
     }
 
@@ -13,13 +13,14 @@ extension Audit.Suspect {
         votes.contains { $0.voter == member } || doubts.contains { $0.voter == member }
     }
 
-    /// The row that is right.
+    /// Decides which row is right.
     ///
-    /// Versions are evidence: all who vote know those of the row. So nothing is taken away because others lack it. A row is gone where
-    /// somebody knows its deletion, or where nobody wrote it and few have it; a cell gives way to another one, never to none or to one that
-    /// it has overwritten. Of whole rows the one counts that most have, and in a tie that of whoever wrote what differs.
+    /// Every voter has the versions that the local row consists of, so data is never removed merely because others lack it. A row is
+    /// deleted only if some node has its deletion, or if no version wrote it and at most half of the nodes have it. A cell is replaced only
+    /// by another cell, and never by one that it has overwritten. Among rows that lack no cell the majority wins, and in a tie the row of
+    /// the actor that wrote the differing cells.
     func verdict(own: ActorID) -> Verdict {
-        // Where one member may have forgotten a deletion, another that knows nothing of the row may have joined after that.
+        // If one member may have removed the row's tombstone, another that does not know the row may have joined after that.
         let isForgotten = row.isThere && doubts.contains { $0.reason == .forgotten }
         let all = [(voter: own, row: row)] + votes.filter { !isForgotten || $0.row.causalLength > 0 }
         guard all.contains(where: { $0.row.digest != row.digest }) else {
@@ -29,7 +30,7 @@ extension Audit.Suspect {
         let written = all.filter { $0.row.isWritten }
         guard let length = written.map(\.row.causalLength).max() else {
             guard row.isThere else { return .ours }
-            // What nobody wrote has no place anywhere. Where most have it, somebody has put it there for a reason.
+            // A row that no version wrote should not exist. But if most nodes have it, it was probably inserted deliberately.
             guard 2 * all.count(where: { $0.row.isThere }) <= all.count else { return .open(.differs) }
             return .theirs(AuditedRow(key: row.key, causalLength: 0, cells: [], sentinel: nil))
         }
@@ -59,11 +60,11 @@ extension Audit.Suspect {
 }
 
 extension AuditedRow {
-    /// Some version made the row what it is, or deleted it. Otherwise somebody wrote it past the store, or nothing is known of it.
+    /// True if some version wrote or deleted the row. Otherwise it is unknown, or was written without going through the store.
     fileprivate var isWritten: Bool { causalLength > 0 && (!isThere || !marks.isEmpty) }
 
-    /// A cell stays until the row is deleted or a later one is written: who has none, or an earlier one, has lost it. Another number
-    /// under the same mark proves nothing: one of the two clocks is spoilt.
+    /// A cell remains until its row is deleted or a later cell overwrites it, so a row without the cell, or with an earlier one, has lost
+    /// it. A different column version under the same mark proves nothing: one of the two clocks is corrupted.
     fileprivate func lacksCell(of other: AuditedRow) -> Bool {
         other.cells.contains { cell in
             !cells.contains { $0.column == cell.column && ($0.columnVersion >= cell.columnVersion || $0.mark == cell.mark) }
@@ -72,7 +73,7 @@ extension AuditedRow {
 }
 
 extension AuditedRow {
-    /// Who wrote what tells this row from another one with the same key; nil when that is not one actor.
+    /// The actor that wrote all the cells in which this row differs from `other`; nil if there is no single such actor.
     func author(against other: AuditedRow) -> ActorID? {
         var author: ActorID?
         for cell in cells {

@@ -1,13 +1,14 @@
-/// Chunks that wait a moment for others with the same route, while this node has many to pass on.
+/// Batches chunks with the same route while this node is forwarding many of them.
 ///
-/// The first few of every 10 ms go at once, so that light load waits for nothing; the rest go together when those are over.
+/// The first few chunks in each 10 ms window are sent immediately, so light load adds no latency. The rest are sent together when the
+/// window ends.
 struct Batches: Sendable {
     static let window = Duration.milliseconds(10)
-    /// For a member at which the chunks of a large region meet.
+    /// The window at a member where the chunks of a large region are gathered.
     static let gatheringWindow = Duration.milliseconds(20)
-    /// Chunks of a window that do not wait.
+    /// The number of chunks per window that are sent immediately.
     static let promptLimit = 4
-    /// Chunks that wait. With one more, none does.
+    /// The maximum number of waiting chunks. Reaching it flushes all batches.
     static let waitingLimit = 1_024
 
     private var windowEnd = Instant.zero
@@ -15,12 +16,12 @@ struct Batches: Sendable {
     private var waiting: [(route: ChunkRoute, payloads: [Payload])] = []
     private(set) var count = 0
 
-    /// Nil when nothing waits.
+    /// Nil if no chunk is waiting.
     var deadline: Instant? { count > 0 ? windowEnd : nil }
 
-    /// False when the chunk is to be sent now.
+    /// Adds a chunk to its batch, or returns false if it must be sent now.
     ///
-    /// - Parameter isGathered: it has come here to meet others, and waits in any case.
+    /// - Parameter isGathered: the chunk was routed here to be batched, so it always waits.
     mutating func hold(_ payload: Payload, for route: ChunkRoute, isGathered: Bool, now: Instant) -> Bool {
         if count == 0, isGathered || now >= windowEnd { (windowEnd, prompt) = (now + (isGathered ? Self.gatheringWindow : Self.window), 0) }
         if !isGathered { prompt += 1 }
@@ -34,7 +35,7 @@ struct Batches: Sendable {
         return true
     }
 
-    /// Everything that waits, when its time has come, nothing more fits, or there is no time to lose.
+    /// Removes and returns all batches if the window has ended, the limit is reached, or `isUrgent` is set.
     mutating func take(now: Instant, isUrgent: Bool) -> [(route: ChunkRoute, payloads: [Payload])] {
         guard count > 0, isUrgent || now >= windowEnd || count == Self.waitingLimit else { return [] }
         defer { (waiting, count) = ([], 0) }

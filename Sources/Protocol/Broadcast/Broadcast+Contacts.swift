@@ -1,31 +1,31 @@
-/// Members of other regions that were greeted, so that no chunk has to wait for a handshake across the world.
+/// The gateways in other regions that this node has greeted in advance, so that no chunk has to wait for a long-distance handshake.
 struct Contacts: Sendable {
-    /// Members that are greeted: two in each of 128 regions.
+    /// The maximum number of contacts: two in each of 128 regions.
     static let limit = 256
 
-    /// Connections in a row that may be lost before a member has answered.
+    /// The number of consecutive lost connections after which a silent member is no longer greeted.
     private static let lossesLimit = 2
 
     private var members: [(record: MemberRecord, isWarm: Bool, losses: Int)] = []
 
-    /// Whether it has answered: the connection stands.
+    /// True if the member has acknowledged a greeting, so a connection is established.
     func isWarm(_ member: MemberRecord) -> Bool { members.contains { $0.isWarm && $0.record == member } }
 
-    /// These are the ones from now on. Returns those that are new.
+    /// Replaces the contacts and returns the new ones.
     mutating func replace(with wanted: [MemberRecord]) -> [MemberRecord] {
         let former = members
         members = wanted.prefix(Self.limit).map { record in former.first { $0.record == record } ?? (record, false, 0) }
         return members.map(\.record).filter { record in !former.contains { $0.record == record } }
     }
 
-    /// Returns whether it had answered before; nil for somebody who was not greeted.
+    /// Records an acknowledgement. Returns whether the contact was already warm; nil if the member is not a contact.
     mutating func answered(_ member: MemberRecord) -> Bool? {
         guard let index = members.firstIndex(where: { $0.record == member }) else { return nil }
         defer { members[index] = (member, true, 0) }
         return members[index].isWarm
     }
 
-    /// The connection to an address is gone. Returns who is to be greeted again.
+    /// Records a lost connection, and returns the member to greet again.
     mutating func lost(_ address: Address) -> MemberRecord? {
         guard let index = members.firstIndex(where: { $0.record.address == address }) else { return nil }
         members[index].isWarm = false
@@ -34,28 +34,28 @@ struct Contacts: Sendable {
     }
 }
 
-/// What the regional trees do before the first write: greet the gateways, measure how far they are, and find out where this node is when
-/// nobody says it.
+/// Prepares the regional trees before the first write: greets the gateways, measures their round-trip times, and detects this node's region
+/// if none is configured.
 extension Broadcast {
-    /// How long after a change of the members their lists may differ from node to node.
+    /// How long after a membership change the nodes' member lists may differ.
     private static let unsettledTime = Duration.seconds(5)
-    /// A region is this node's own when it is no farther than that, and a member that far off shows that there are several.
+    /// A region within `nearRoundTrip` is this node's own. A member beyond `farRoundTrip` shows that the cluster has several regions.
     private static let nearRoundTrip = Duration.milliseconds(8)
     private static let farRoundTrip = Duration.milliseconds(30)
-    /// Members without a region that may name a new one at the same time; the others wait for whether one of those is near.
+    /// The number of members without a region that may found one at the same time. The others wait to see whether one of those is near.
     private static let founders = 3
     private static let foundingPause = Duration.seconds(1)
-    /// No new region is named beyond so many: a node joins the nearest.
+    /// Beyond this many regions no new one is founded, and a node joins the nearest.
     private static let foundedLimit = 64
-    /// In a cluster of up to so many members nobody looks for its region.
+    /// Regions are detected only in clusters with more members than this.
     static let searchingMembers = 16
 
     mutating func membersChanged(now: Instant, members: Int, into outputs: inout [Output]) {
-        // Nothing changes for a node that has left, but that it joins again.
+        // For a node that has left, the only possible membership change is its own rejoin.
         (isMapStale, hasLeft) = (true, false)
         unsettledUntil = now + Self.unsettledTime
         guard configuration.kind == .trees, configuration.shape == .regions, home != 0 || isRegional(among: members) else { return }
-        // A look costs as much as there are members, and so many come one after the other while a cluster forms.
+        // A refresh is O(members), and a forming cluster has that many changes in a row, so refreshes are rate limited.
         look(at: max(now + .milliseconds(50), lastLook + .microseconds(500 * members)), into: &outputs)
     }
 
@@ -80,7 +80,7 @@ extension Broadcast {
         var wanted: [MemberTable.Place] = []
         if isRegional {
             for region in map.regions {
-                // One is enough to know the distances at home, and a handshake there is soon made.
+                // In this node's own region one contact is enough to measure the round-trip time, and handshakes are fast.
                 let gateways = RegionMap.Region.ranks.compactMap { region.gateway($0, in: .second) }
                 wanted += gateways.prefix(region.name == home ? 1 : 2)
             }
@@ -94,7 +94,7 @@ extension Broadcast {
         guard isRegional else { return }
         if !hasBeenRegional {
             hasBeenRegional = true
-            // What was written between the start and the list of members has reached hardly anybody.
+            // Writes made before the member list arrived have reached almost no node, so send them again.
             for payload in cache.pushed(of: actor, since: now - Self.unsettledTime) {
                 originate([payload], now: now, context: context, into: &outputs)
             }
@@ -107,7 +107,7 @@ extension Broadcast {
         let (member, region) = (context.members[place].record, context.traits(at: place).region)
         switch contacts.answered(member) {
         case false?:
-            // That one may have waited for a handshake.
+            // The first round trip may have included a handshake, so measure again.
             if handovers.roundTrip(to: region) == nil, isRegional(among: context.members.count) { greet(member, now: now, into: &outputs) }
         case nil where region != home: return
         case true?, nil:
@@ -120,7 +120,7 @@ extension Broadcast {
 
     private func isSearching(among members: MemberTable) -> Bool { home == 0 && !hasLeft && members.count > Self.searchingMembers }
 
-    /// Names a new region when all that there are lie far away, and it is this node's turn.
+    /// Founds a new region if all existing ones are far away and it is this node's turn.
     private mutating func foundRegion(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let named = map.regions.filter { $0.name != 0 }
         guard map.ownIndex < Self.founders || named.count >= Self.foundedLimit else {
@@ -134,7 +134,7 @@ extension Broadcast {
         }
         guard now - since >= Self.foundingPause else { return }
         let measured = named.compactMap { region in handovers.roundTrip(to: region.name).map { ($0, region.name) } }
-        // A region whose gateways do not answer does not hold this up for long.
+        // Unresponsive gateways delay the decision only briefly.
         guard measured.count == named.count || now - since >= Self.foundingPause * 5 else { return }
         if let (roundTrip, name) = measured.min(by: <), roundTrip <= Self.nearRoundTrip || named.count >= Self.foundedLimit {
             return move(to: name, into: &outputs)

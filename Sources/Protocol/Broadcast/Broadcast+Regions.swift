@@ -1,30 +1,31 @@
-/// The regional trees: `docs/internals/broadcast.md`.
+/// Broadcast along the regional trees (`docs/internals/broadcast.md`).
 ///
-/// The origin sends a chunk to a gateway in every region at once, so that it crosses the world on one link. A gateway cuts its region into
-/// spans and hands each to one of its members, who does the same. For the second tree the origin hands the whole world to a neighbour.
-/// Whoever is handed a duty answers with a receipt; without one after a round trip, the duty goes to somebody else.
+/// The origin sends a chunk directly to a gateway in every region, so the chunk crosses only one long-distance link. A gateway divides its
+/// region into spans and assigns each span to one of its members, which does the same. For the second tree, the origin assigns the whole
+/// cluster to a neighbour. A member acknowledges each assignment. If no acknowledgement arrives within about a round trip, the assignment
+/// goes to another member.
 extension Broadcast {
     /// Chunks that travel in one message.
     private struct Parcel {
         var chunks: [ChunkID] = []
-        /// Hops and encoding of each.
+        /// The hop count and encoding of each chunk.
         var body = ByteWriter()
         var isBulky = false
     }
 
-    /// What each byte adds to the wait for a receipt: a link is taken to carry 1 Mbit/s at least.
+    /// The time that each byte adds to the acknowledgement timeout, assuming a link of at least 1 Mbit/s.
     private static let timePerByte = Duration.microseconds(8)
 
-    /// Sends chunks of this node's own on their way.
+    /// Starts broadcasting this node's own chunks.
     mutating func originate(_ payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        // What is bulky goes down the second tree alone: what is written next is not behind it on the links of the first.
+        // Bulky chunks use only the second tree, so that later writes do not queue behind them on the links of the first.
         let isBulky = payloads.first?.isBulky == true
         take(ChunkRoute(tree: isBulky ? .second : .first, duty: .world), for: payloads, now: now, context: context, into: &outputs)
     }
 
-    /// Does what a route says, now or with the next batch.
+    /// Carries out a route's assignment, now or with the next batch.
     mutating func take(_ route: ChunkRoute, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        // What came together has waited already.
+        // Chunks that arrived together have already been batched.
         if payloads.count == 1, !payloads[0].isBulky {
             let isGathered = if case .span = route.duty { !route.isRepair && gathers(now: now) } else { false }
             if batches.hold(payloads[0], for: route, isGathered: isGathered, now: now) {
@@ -34,8 +35,8 @@ extension Broadcast {
         carryOut(route, for: payloads, now: now, context: context, into: &outputs)
     }
 
-    /// Whether all gateways of this region hand a span to the same member, so that their chunks go on together. Otherwise each has a member
-    /// of its own for it, which spreads the work, and brings every member two messages for each write in the cluster.
+    /// True if all gateways of this region assign a span to the same member, so that their chunks are batched there. Otherwise each gateway
+    /// uses a different member, which spreads the work but sends every member two messages per write in the cluster.
     @inline(__always)
     func gathers(now: Instant) -> Bool { map.local.count > 2 * configuration.fanout * configuration.fanout && flow.isDense(now: now) }
 
@@ -60,7 +61,7 @@ extension Broadcast {
                 for region in map.regions where region.name != home {
                     hand(parcel, route.with(.region(region.name)), now: now, context: context, into: &outputs)
                 }
-                // Only an origin has the world of the first tree.
+                // In the first tree, only the origin is assigned the whole cluster.
                 if route.tree == .first, hasSecondTree {
                     hand(parcel, ChunkRoute(tree: .second, duty: .world), now: now, context: context, into: &outputs)
                 }
@@ -69,7 +70,7 @@ extension Broadcast {
         }
     }
 
-    /// While former builds are there, the ring is the second way.
+    /// While older releases are present, the ring tree is the second path instead.
     var hasSecondTree: Bool { configuration.trees > 1 && map.strangers == 0 }
 
     private mutating func parcels(of payloads: [Payload]) -> [Parcel] {
@@ -93,15 +94,15 @@ extension Broadcast {
 
     // MARK: Within the region
 
-    /// Brings chunks to every member of a span. Where it is cut does not depend on who cuts it, so that duties of all origins are equal and
-    /// travel together.
+    /// Delivers chunks to every member of a span. All nodes divide a span at the same points, so assignments from different origins are
+    /// equal and can be batched.
     private mutating func cover(
         _ span: ChunkRoute.Span, with parcel: Parcel, _ route: ChunkRoute, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) {
         let members = context.members
         let indices = map.indices(in: span, of: members)
         guard indices.count > 2 * configuration.fanout else {
-            // Every leaf gets the same bytes: one array, shared.
+            // All leaves share one array of bytes.
             let bytes = message(parcel, route.with(.none))
             for index in indices where index != map.ownIndex && !chaos.point(.pushSkipped) {
                 send(bytes, to: members[map.local[index]].record.address, into: &outputs)
@@ -127,7 +128,7 @@ extension Broadcast {
 
     // MARK: Handing over
 
-    /// Gives a duty to the best member for it that has not been `tried`.
+    /// Gives an assignment to the best member that has not been tried yet.
     private mutating func hand(
         _ parcel: Parcel, _ route: ChunkRoute, after former: Handovers.Handover? = nil, isGathered: Bool = false, now: Instant,
         context: NodeContext, into outputs: inout [Output]
@@ -144,7 +145,7 @@ extension Broadcast {
         let region = context.traits(at: place).region
         let isCold = region == home || !contacts.isWarm(member)
         let usual = handovers.patience(with: region, isCold: isCold) ?? configuration.graftTimeout * 2
-        // When several in a row are late, all may be busy.
+        // Back off exponentially: when several members in a row are late, all of them may be busy.
         let patience = usual * (1 << min(tried.count, 4)) + Self.timePerByte * parcel.body.count
         let handover = Handovers.Handover(
             ticket: handovers.ticket(now: now), member: member.actor, route: route, chunks: parcel.chunks, tried: tried,
@@ -158,13 +159,13 @@ extension Broadcast {
         send(message(parcel, route, ticket: Ticket(address: address, number: handover.ticket)), to: member.address, into: &outputs)
     }
 
-    /// Asks for nothing but a receipt.
+    /// Sends an empty assignment, which only asks for an acknowledgement.
     mutating func greet(_ member: MemberRecord, now: Instant, into outputs: inout [Output]) {
         let ticket = Ticket(address: address, number: handovers.ticket(now: now))
         send(message(Parcel(), ChunkRoute(tree: .first, duty: .none), ticket: ticket), to: member.address, into: &outputs)
     }
 
-    /// Hands what was not answered in time to others.
+    /// Gives the assignments that were not acknowledged in time to other members.
     mutating func handOverAgain(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for late in handovers.overdue(now: now) {
             refreshMap(context)
@@ -184,7 +185,7 @@ extension Broadcast {
         case .none: return nil
         case .span(let span):
             let indices = map.indices(in: span, of: members)
-            // Unless they gather, every sender begins elsewhere, and always at the same member.
+            // Unless chunks are being gathered, each sender starts at its own fixed position.
             let start = isGathered ? 0 : Int(mixed(actor.high ^ actor.low) >> 32)
             for isSuited in [true, false] {
                 for step in 0..<indices.count {
@@ -197,7 +198,7 @@ extension Broadcast {
                 }
             }
         case .region(let name):
-            // After two of its gateways it may be the way there that is cut.
+            // After two gateways have failed, the path to the region may be broken, so try a detour.
             if let region = map.region(name), tried.count < 2 || !mayDetour, let gateway = choice.gateway(of: region, in: route.tree) {
                 return gateway
             }
@@ -207,7 +208,7 @@ extension Broadcast {
         return choice.doubtful
     }
 
-    /// A member of this node's region, or else of the nearest one.
+    /// A member of this node's region, or else of the nearest region.
     private func neighbour(_ choice: inout Choice, except avoided: UInt64?) -> MemberTable.Place? {
         if let region = map.region(home), let near = choice.gateway(of: region, in: .second) { return near }
         var nearest: (roundTrip: Duration, place: MemberTable.Place)?
@@ -219,13 +220,13 @@ extension Broadcast {
         return nearest?.place
     }
 
-    /// Looks for a member that will answer.
+    /// Searches for a member that is likely to respond.
     private struct Choice {
         let tried: [ActorID]
         let handovers: Handovers
         let members: MemberTable
         let now: Instant
-        /// The first one that was passed over as silent or suspected: better than nobody.
+        /// The first member that was skipped as silent or suspect, as a last resort.
         var doubtful: MemberTable.Place?
 
         mutating func accepts(_ place: MemberTable.Place) -> Bool {

@@ -1,4 +1,4 @@
-/// Lazy repair: names of chunks are announced, and who lacks one asks for it.
+/// Lazy repair: nodes announce chunk IDs, and a node that lacks an announced chunk requests it with a graft.
 extension Broadcast {
     // MARK: Announcing
 
@@ -14,7 +14,7 @@ extension Broadcast {
             guard !tree.lazyPositions.isEmpty || (audience == .children && !tree.eagerPositions.isEmpty) else { return }
         }
         guard announcing.count < limits.cachedChunks else {
-            // More than can be served from the cache need not be offered.
+            // There is no point in announcing more chunks than the cache can serve.
             outputs.append(.measure(.dropped(.announcedChunks)))
             return
         }
@@ -36,7 +36,8 @@ extension Broadcast {
         if isLearnt { return announce(queued.map(\.id), to: learnt.lazy, into: &outputs) }
         if queued.contains(where: { $0.audience == .neighbour }) {
             refreshMap(context)
-            // Half the region away, so that it lies in another span, and what it lacks does not come back here next.
+            // Pick a member half the region away. It is then in another span, and the chunks that it lacks are not announced straight back
+            // here.
             let neighbour = map.local[(map.ownIndex + map.local.count / 2 + (map.local.count > 2 ? 1 : 0)) % map.local.count]
             let ids = queued.filter { $0.audience == .neighbour }.map(\.id)
             if map.local.count > 1 { announce(ids, to: [members[neighbour].record.address], into: &outputs) }
@@ -54,7 +55,7 @@ extension Broadcast {
         }
     }
 
-    /// - Parameter ids: ascending. Those of several actors share a message.
+    /// - Parameter ids: in ascending order. IDs of several actors share a message.
     private func announce(_ ids: [ChunkID], to targets: [Address], into outputs: inout [Output]) {
         guard !targets.isEmpty else { return }
         let step = max(1, limits.announcedChunks)
@@ -74,7 +75,7 @@ extension Broadcast {
         }
     }
 
-    /// Cuts names of one actor into lists within the bound.
+    /// Splits the chunk IDs of one actor into lists within the size limit.
     private func lists(of ids: [ChunkID]) -> [ChunkList] {
         let step = max(1, limits.announcedChunks)
         return stride(from: 0, to: ids.count, by: step).map { start in
@@ -84,14 +85,15 @@ extension Broadcast {
 
     // MARK: Repairing
 
-    /// How long ago something may have been sent that is lost with a connection.
+    /// Chunks sent within this time before a connection was lost may not have arrived.
     private static let inFlight = Duration.seconds(1)
-    /// Lost connections of one second that are answered. More are lost when this node closes them all.
+    /// The maximum number of lost connections per second that cause an announcement. More are lost when this node closes all its
+    /// connections.
     private static let lossesLimit = 16
 
-    /// A member that was started again knows nothing of the old connection, and the first message shows that. A leaf of the regional
-    /// trees gives no receipt, so it is told what there was; so is one in the ring, which knows no regions, and a gateway, for which there
-    /// may be no other. Nobody else is: were all told, the whole world would dial one that has closed its connections.
+    /// Announces recent chunks to a peer whose connection was lost, as happens with the first message after the peer restarts. This is done
+    /// for a leaf of the regional trees, which sends no acknowledgements; for a child in the ring tree; and for a gateway, which may have
+    /// no substitute. Other peers get nothing, or the whole cluster would reconnect to a node that has closed its connections.
     mutating func peerLost(_ peer: Address, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         guard !hasLeft else { return }
         if let member = contacts.lost(peer) { greet(member, now: now, into: &outputs) }
@@ -110,7 +112,7 @@ extension Broadcast {
 
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for id in list.ids where !context.isKnown(id) && !cache.contains(id) {
-            // In the regional trees a neighbour has told it: whatever is on its way is about as near.
+            // In the regional trees the announcer is a neighbour, so a copy in flight is about as near and a short wait suffices.
             let isNear = id.isComplete && isRegional(among: context.members.count) && map.strangers == 0
             let delay = isNear ? handovers.patience(with: home, isCold: true) : nil
             let isFull = chaos.point(.missingFull) || !missing.announced(id, by: list.sender, now: now, delay: delay)
@@ -135,11 +137,11 @@ extension Broadcast {
         }
     }
 
-    /// Answers a graft with what the cache has. Returns how many chunks were sent.
+    /// Answers a graft from the cache, and returns the number of chunks sent.
     mutating func serve(_ list: ChunkList, limit: Int, into outputs: inout [Output]) -> Int {
         if chaos.point(.graftUnanswered) { return 0 }
         if isLearnt { learnt.graft(list.sender) }
-        // A peer that asks for more at once than any announcement holds does not get to make us send gigabytes.
+        // Limit the response, so that a peer cannot make this node send gigabytes by asking for more than an announcement holds.
         if list.ids.count > max(0, limit) { outputs.append(.measure(.dropped(.announcedChunks))) }
         let payloads = list.ids.prefix(max(0, limit)).compactMap { cache.payload($0) }
         for message in pack(payloads[...], as: .grafted) { send(message, to: list.sender, into: &outputs) }

@@ -1,18 +1,18 @@
-/// Pushes changes through the cluster and repairs what a link or a dead node lost.
+/// The broadcast state machine. It pushes new chunks to all members, and repairs losses caused by a failed link or node.
 ///
-/// A new chunk goes down the regional trees, as it came (`ChunkRoute`); in a small cluster, and while former builds are there, down the
-/// ring tree of its origin (`RingTree`). Its name is collected and announced to others. Whoever hears a name and does not see the chunk
-/// soon asks for it (`MissingChunks`), and is answered from the `PayloadCache`. What is still missing then is the business of sync.
+/// A new chunk travels unchanged down the regional trees (`ChunkRoute`). In a small cluster, and while older releases are present, it
+/// travels down its origin's ring tree (`RingTree`). Its ID is also announced to some members. A node that receives an announcement but not
+/// the chunk requests it (`MissingChunks`) and is served from the `PayloadCache`. Sync fetches whatever is still missing.
 ///
-/// A chunk is passed on at first sight, before the store has answered, and even when the queue before the store is full:
-/// one slow disk must not cut off everybody below it in the tree. But only the store's answer makes a chunk *known*, so
-/// whatever the store refused, failed to write or never saw is taken again from the next copy that comes.
+/// A node forwards a chunk as soon as it first sees it, before the store has responded and even if the apply queue is full, so that one
+/// slow disk cannot cut off a subtree. But a chunk is *known* only once the store has committed it, so a refused, failed or dropped chunk
+/// is accepted again the next time it arrives.
 public struct Broadcast {
-    /// The deadlines of broadcast.
+    /// Broadcast's timers.
     public enum Timer: Hashable, Sendable {
         /// Collected announcements are due.
         case announce
-        /// Something has been waited for long enough: a missing chunk, a receipt, more for a batch, more members.
+        /// Some deadline has passed: for a missing chunk, an acknowledgement, a batch, or a refresh of the contacts.
         case graft
     }
 
@@ -22,7 +22,7 @@ public struct Broadcast {
         /// The body of a broadcast message.
         case received(ByteReader, from: Address)
         case peerLost(Address)
-        /// The process may end before any timer fires.
+        /// The node is leaving, and the process may exit before any timer fires.
         case leaving
         case deadlinePassed(Timer)
     }
@@ -35,16 +35,16 @@ public struct Broadcast {
         /// For `Confirmations`.
         case asked(VersionList)
         case confirmed(VersionList, by: ActorID)
-        /// Somebody does not hear a member, and wants it asked.
+        /// A peer that cannot reach a member asks this node to forward a confirmation question to it.
         case sent(VersionList, to: ActorID)
-        /// Nobody has said where this node is; now it knows.
+        /// This node has no configured region and has now detected one.
         case regionFound(UInt64)
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
     }
 
-    /// Who is told the name of a chunk.
+    /// The members that a chunk is announced to.
     enum Audience: Sendable {
         /// The lazy children in the ring tree, or the lazy peers in the learnt one.
         case lazy
@@ -54,7 +54,8 @@ public struct Broadcast {
         case neighbour
     }
 
-    /// How long chunks are kept while they gather, or the cache would be at its bound all the time. A first repair comes sooner.
+    /// The cache lifetime while chunks are being gathered, which keeps the cache from being permanently full. A first repair comes sooner
+    /// than this.
     private static let gatheredLifetime = Duration.milliseconds(1_500)
 
     let actor: ActorID
@@ -66,33 +67,33 @@ public struct Broadcast {
     var chaos: Chaos
     private(set) var cache: PayloadCache
     var missing: MissingChunks
-    /// Names for the next announcement.
+    /// The chunk IDs for the next announcement.
     var announcing: [(id: ChunkID, audience: Audience)] = []
-    /// When the outstanding timers fire; nil when there is none.
+    /// When the pending timers fire; nil if not set.
     var announceAt: Instant?
     private var wakeAt: Instant?
 
     /// `MemberTraits.region` of this node.
     var home: UInt64
     var map = RegionMap()
-    /// The members have changed since `map`, or `learnt`, was made.
+    /// The members have changed since `map` or `learnt` was computed.
     var isMapStale = true
     var handovers = Handovers()
     var batches = Batches()
     var flow = ChunkFlow()
     var contacts = Contacts()
-    /// Until then others may not know all members that this node knows.
+    /// Until this time, peers may not know all the members that this node knows.
     var unsettledUntil = Instant.zero
-    /// When the contacts are looked after next, and were last.
+    /// When the contacts are refreshed next, and when they were last refreshed.
     var lookAt: Instant?
     var lastLook = Instant(nanoseconds: .min / 2)
     var hasBeenRegional = false
     var hasLeft = false
-    /// Lost connections that were answered with an announcement, in the second that ends then.
+    /// The number of lost connections that caused an announcement in the second that ends at `until`.
     var losses = (count: 0, until: Instant.zero)
     /// When a chunk last went down the ring tree.
     private(set) var ringUsedAt = Instant(nanoseconds: .min / 2)
-    /// Since when it is this node's turn to name a region.
+    /// Since when it has been this node's turn to found a region.
     var foundingSince: Instant?
     var learnt = LearntTree()
 
@@ -123,9 +124,9 @@ public struct Broadcast {
             if chaos.point(.announcementLate) { return scheduleAnnouncement(now: now, into: &outputs) }
             announce(context: context, into: &outputs)
         case .deadlinePassed(.graft):
-            // An earlier deadline has taken the place of this one.
+            // Ignore a stale timer, which an earlier deadline has replaced.
             guard let due = wakeAt, due <= now else { return }
-            // Whatever is planned meanwhile is among the deadlines below.
+            // Suppress new timers for now; the deadlines below include anything that is planned in the meantime.
             wakeAt = now
             graft(now: now, context: context, into: &outputs)
             handOverAgain(now: now, context: context, into: &outputs)
@@ -137,14 +138,14 @@ public struct Broadcast {
         }
     }
 
-    /// Sees to it that `Timer.graft` fires by then.
+    /// Makes sure that `Timer.graft` fires by `instant`.
     mutating func wake(at instant: Instant, into outputs: inout [Output]) {
         guard wakeAt.map({ instant < $0 }) ?? true else { return }
         wakeAt = instant
         outputs.append(.schedule(.graft, at: instant))
     }
 
-    /// True when chunks that start here take the regional trees.
+    /// True if this node's own chunks use the regional trees.
     func isRegional(among members: Int) -> Bool {
         configuration.kind == .trees && configuration.shape == .regions && members > 2 * configuration.fanout
     }
@@ -155,8 +156,8 @@ public struct Broadcast {
         cache.checkInvariants()
         missing.checkInvariants()
         handovers.checkInvariants()
-        precondition(announcing.isEmpty || announceAt != nil, "collected announcements have a timer")
-        precondition(missing.count + handovers.count + batches.count == 0 || wakeAt != nil, "what is waited for has a timer")
+        precondition(announcing.isEmpty || announceAt != nil, "queued announcements must have a timer")
+        precondition(missing.count + handovers.count + batches.count == 0 || wakeAt != nil, "pending deadlines must have a timer")
     }
 
     // MARK: What is new
@@ -208,7 +209,7 @@ public struct Broadcast {
         push(pushing, from: sender, members: context.members, into: &outputs)
     }
 
-    /// Gives a chunk to the store unless it is known; returns whether it is.
+    /// Passes a chunk to the apply queue unless it is known. Returns true if it was known.
     private mutating func deliver(
         _ encoded: EncodedChunk, hops: UInt64, isRepair: Bool, context: NodeContext, into outputs: inout [Output]
     ) -> Bool {
@@ -218,7 +219,8 @@ public struct Broadcast {
         return isKnown
     }
 
-    /// Takes the chunks of a routed record, and its duty. Those that former builds depend on are added to `pushing`.
+    /// Handles the chunks and the assignment of a routed record. Chunks that older releases need through the ring tree are appended to
+    /// `pushing`.
     private mutating func take(
         _ head: RoutedHead, _ chunks: ByteReader, pushing: inout [Payload], now: Instant, context: NodeContext,
         into outputs: inout [Output]
@@ -234,7 +236,7 @@ public struct Broadcast {
             let payload = Payload(id: encoded.id, bytes: encoded.bytes, hops: hops)
             if !isKnown { flow.note(bytes: payload.bytes.count, now: now) }
             let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
-            // Nobody will ask a leaf for what it has not announced.
+            // A leaf need not cache a chunk that it does not announce, because no peer will request it.
             guard mark != nil || isAnnounced || map.strangers > 0 else { continue }
             if !cache.contains(payload.id) {
                 remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
@@ -254,12 +256,13 @@ public struct Broadcast {
         send(writer.bytes, to: ticket.address, into: &outputs)
     }
 
-    /// Two trees with receipts leave nobody out while all know the same members and those answer. Otherwise names are a third way.
+    /// Two trees with acknowledgements reach every member, provided that all nodes have the same member list and respond. Otherwise
+    /// announcements add a third path.
     private func needsAnnouncing(_ payload: Payload, now: Instant) -> Bool {
         !hasSecondTree || payload.isBulky || now < unsettledUntil || handovers.isAnybodySilent(now: now)
     }
 
-    /// Takes one payload that has no route; returns true when it is to be pushed on.
+    /// Handles a chunk without a route. Returns true if it must be pushed on.
     private mutating func take(
         _ encoded: EncodedChunk, hops: UInt64, isGraft: Bool, now: Instant, context: NodeContext, into outputs: inout [Output]
     ) -> Bool {
@@ -267,14 +270,14 @@ public struct Broadcast {
         let isKnown = deliver(encoded, hops: hops, isRepair: isGraft, context: context, into: &outputs)
         switch (cache[payload.id]?.isPushed, isGraft && !isLearnt) {
         case (nil, false):
-            // In the trees others depend on us even if sync brought us the chunk first.
+            // In a tree, this node's children depend on it even if sync delivered the chunk here first.
             guard !isKnown || configuration.kind == .trees else { return false }
             remember(payload, isPushed: true, now: now, into: &outputs)
             enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
             return true
         case (nil, true):
             guard !isKnown else { return false }
-            // Those below us miss it too and are asking for it themselves by now: telling them costs less than pushing.
+            // This node's children lack the chunk too and are already requesting it, so announcing is cheaper than pushing.
             remember(payload, isPushed: false, now: now, into: &outputs)
             var audience = Audience.children
             if isRegional(among: context.members.count) {
@@ -293,7 +296,7 @@ public struct Broadcast {
     }
 
     private mutating func remember(_ payload: Payload, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
-        // Further attempts across the world take seconds, and so do the grafts of former builds.
+        // Retries to distant regions take seconds, as do the grafts of older releases, so those cases need the full lifetime.
         let isBrief = gathers(now: now) && map.strangers == 0 && !handovers.isAnybodySilent(now: now)
         cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         if isPushed { ringUsedAt = now }
@@ -307,7 +310,7 @@ public struct Broadcast {
     private mutating func push(_ payloads: [Payload], from sender: Address? = nil, members: MemberTable, into outputs: inout [Output]) {
         guard !payloads.isEmpty, let own = members.memberIndex(of: actor) else { return }
         var rest = payloads[...]
-        // Nearly always all are of one origin.
+        // Nearly always all chunks have the same origin.
         while let origin = rest.first?.id.actor {
             let run = rest.prefix { $0.id.actor == origin }
             rest = rest.dropFirst(run.count)
@@ -325,7 +328,7 @@ public struct Broadcast {
 
     private mutating func push(_ payloads: ArraySlice<Payload>, to targets: some Collection<Address>, into outputs: inout [Output]) {
         guard !targets.isEmpty else { return }
-        // Every target gets the same bytes: one array, shared.
+        // All targets share one array of bytes.
         let messages = pack(payloads, as: .eager)
         for target in targets where !chaos.point(.pushSkipped) {
             for message in messages { send(message, to: target, into: &outputs) }
@@ -335,7 +338,7 @@ public struct Broadcast {
     /// Distinct indices of random members other than this node and the origin.
     private mutating func floodTargets(members: MemberTable, own: Int, origin: ActorID) -> [Int] {
         var targets: [Int] = []
-        // Drawing again instead of shuffling keeps the cost independent of the members; the bound is for tiny clusters.
+        // Rejection sampling costs the same for any cluster size, unlike a shuffle. The limit on attempts is for tiny clusters.
         var draws = 0
         while targets.count < configuration.fanout, draws < 4 * configuration.fanout {
             draws += 1
@@ -350,7 +353,7 @@ public struct Broadcast {
         isMapStale = false
     }
 
-    /// The learnt tree keeps the links over which chunks come first.
+    /// The learnt tree keeps the links on which chunks arrive first, and prunes the others.
     private mutating func learn(from sender: Address, isNew: Bool, members: MemberTable, into outputs: inout [Output]) {
         refreshPeers(members)
         if isNew { return learnt.graft(sender) }

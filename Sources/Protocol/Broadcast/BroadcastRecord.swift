@@ -1,25 +1,25 @@
-/// The records that a broadcast message is made of; `docs/reference/wire-format.md`, "Broadcast".
+/// One record of a broadcast message (`docs/reference/wire-format.md`, "Broadcast").
 enum BroadcastRecord {
     enum Kind: UInt8 {
-        /// A chunk down the eager tree, or pushed at random.
+        /// A chunk pushed down the eager tree, or flooded.
         case eager = 1
-        /// A chunk in answer to a graft.
+        /// A chunk in response to a graft.
         case grafted = 2
-        /// Chunks that the sender can give.
+        /// The IDs of chunks that the sender has.
         case announcement = 3
-        /// Chunks that the sender wants.
+        /// The IDs of chunks that the sender requests.
         case graft = 4
-        /// "Do you have these versions of mine?"
+        /// Asks the receiver to confirm that it has stored these versions.
         case question = 5
-        /// "I have these versions of yours."
+        /// Confirms that a member has stored these versions.
         case confirmation = 6
-        /// "Ask this member for me": it does not answer the sender.
+        /// Asks the receiver to forward a question to a member that does not respond to the sender.
         case errand = 7
-        /// Chunks down a regional tree, with what is to be done about them.
+        /// Chunks in a regional tree, with the receiver's assignment.
         case routed = 8
-        /// "I have what you sent with this ticket."
+        /// Acknowledges the routed record with this ticket.
         case receipt = 9
-        /// "Announce to me what you have pushed so far."
+        /// Asks the receiver to announce chunks from now on instead of pushing them.
         case prune = 10
     }
 
@@ -29,12 +29,12 @@ enum BroadcastRecord {
     case question(VersionList)
     case confirmation(VersionList, by: ActorID)
     case errand(VersionList, to: ActorID)
-    /// The reader stands at the first of the chunks.
+    /// The reader is positioned at the first chunk.
     case routed(RoutedHead, chunks: ByteReader)
     case receipt(ticket: UInt64, from: ActorID)
     case prune(Address)
 
-    /// The next record; nil for a kind of a later build, which is skipped.
+    /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> BroadcastRecord? {
         let kind = Kind(rawValue: try reader.readByte())
         var record = try reader.readRecord()
@@ -63,13 +63,13 @@ enum BroadcastRecord {
     }
 }
 
-/// Names of chunks of one actor, and the address that an answer goes to.
+/// The content of an announcement or a graft: chunk IDs of one actor, and the address to reply to.
 struct ChunkList: Hashable, Sendable {
-    /// More names than this in one record are refused, whatever our own limit is for writing.
+    /// Longer lists are rejected, whatever this node's own limit for sending is.
     static let readLimit = 65_536
 
     var sender: Address
-    /// All of one actor.
+    /// All IDs have the same actor.
     var ids: ArraySlice<ChunkID>
 
     init(sender: Address, ids: ArraySlice<ChunkID>) {
@@ -81,7 +81,7 @@ struct ChunkList: Hashable, Sendable {
         sender = try reader.readAddress()
         let actor = try reader.readActor()
         let count = try reader.readCount(limit: Self.readLimit, of: "chunks in a list")
-        // A name takes at least four bytes: checked before memory is taken for what a peer merely claims.
+        // An ID takes at least four bytes. Check the count before allocating memory for it.
         guard count <= reader.remaining / 4 else {
             throw MalformedInput("truncated: a list of \(count) chunks in \(reader.remaining) bytes")
         }
@@ -92,9 +92,9 @@ struct ChunkList: Hashable, Sendable {
     }
 }
 
-/// Numbers of versions of one actor, and the address of who asks for them.
+/// The content of a confirmation question or response: versions of one actor, and the address of the node that asks.
 struct VersionList: Hashable, Sendable {
-    /// More numbers than this in one record are refused.
+    /// Longer lists are rejected.
     static let readLimit = 1_024
 
     var address: Address
@@ -116,7 +116,7 @@ struct VersionList: Hashable, Sendable {
 }
 
 extension ByteWriter {
-    /// - Parameter member: who has the versions, or is to be asked for them.
+    /// - Parameter member: the member that has the versions, or that is to be asked about them.
     mutating func write(_ kind: BroadcastRecord.Kind, by member: ActorID? = nil, _ list: VersionList) {
         write(kind.rawValue)
         writeRecord { record in
@@ -129,7 +129,7 @@ extension ByteWriter {
     }
 
     mutating func write(_ kind: BroadcastRecord.Kind, _ list: ChunkList) {
-        guard let actor = list.ids.first?.actor else { preconditionFailure("a list of chunks names at least one") }
+        guard let actor = list.ids.first?.actor else { preconditionFailure("a list of chunk IDs must not be empty") }
         write(kind.rawValue)
         writeRecord { record in
             record.write(list.sender)
@@ -139,7 +139,7 @@ extension ByteWriter {
         }
     }
 
-    /// `chunks` are hops and an encoded chunk, as often as the head says.
+    /// `chunks` holds `head.count` pairs of a hop count and an encoded chunk.
     mutating func write(_ head: RoutedHead, chunks: [UInt8]) {
         write(BroadcastRecord.Kind.routed.rawValue)
         writeRecord { record in

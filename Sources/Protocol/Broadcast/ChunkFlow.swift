@@ -1,7 +1,7 @@
-/// How much the cluster writes. Every node gets all of it, so all come to about the same opinion without a word.
+/// Measures the cluster's write rate. Every node receives every chunk, so all nodes reach about the same conclusion without coordination.
 struct ChunkFlow: Sendable {
     private static let window = Duration.milliseconds(250)
-    /// 400 chunks a second, and 1 MiB.
+    /// 400 chunks and 1 MiB per second.
     private static let denseChunks = 100
     private static let denseBytes = 256 * 1_024
 
@@ -10,10 +10,10 @@ struct ChunkFlow: Sendable {
     private var bytes = 0
     private var wasDense = false
 
-    /// Chunks are so many that their messages cost more than their bytes, and so few bytes that one member can pass all of them on.
+    /// True if chunks are so frequent that per-message overhead dominates, and so small in total that one member can forward all of them.
     func isDense(now: Instant) -> Bool { wasDense && bytes <= Self.denseBytes && now < windowEnd + Self.window }
 
-    /// A chunk has come that was not known.
+    /// Records a new chunk.
     mutating func note(bytes size: Int, now: Instant) {
         if now >= windowEnd {
             wasDense = chunks >= Self.denseChunks && bytes <= Self.denseBytes && now < windowEnd + Self.window

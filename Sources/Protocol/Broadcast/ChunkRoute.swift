@@ -1,26 +1,26 @@
-/// What the receiver of chunks is to do with them, besides storing them.
+/// Tells the receiver of some chunks which part of the cluster it must forward them to.
 ///
-/// A route names a part of the cluster, not members. Whoever takes it on divides it by what it knows itself, so nodes whose lists of
-/// members differ double nobody, and leave out only those that the last of them has not heard of.
+/// A route names a part of the cluster instead of individual members. Each receiver subdivides it according to its own member list. Nodes
+/// with different lists therefore never deliver to a member twice, and miss only the members that the last forwarder does not know.
 struct ChunkRoute: Hashable, Sendable {
     enum Duty: Hashable, Sendable {
         case none
-        /// The members of the receiver's own region whose actors lie within.
+        /// The members of the receiver's own region whose actor IDs lie in the span.
         case span(Span)
-        /// All members of the region that has this hash.
+        /// All members of the region with this hash.
         case region(UInt64)
-        /// Everybody.
+        /// The whole cluster.
         case world
     }
 
-    /// Actors from one on, up to another one that is not among them.
+    /// A half-open range of actor IDs.
     struct Span: Hashable, Sendable {
         var start = ActorID(high: 0, low: 0)
-        /// Nil: there is no end.
+        /// Nil if there is no upper bound.
         var end: ActorID?
     }
 
-    /// Which members pass chunks on: no member does it in both trees as long as there are others.
+    /// One of the two regional trees. A member forwards in only one of them, as long as there are other candidates.
     enum Tree: UInt8, Hashable, Sendable {
         case first, second
 
@@ -30,10 +30,10 @@ struct ChunkRoute: Hashable, Sendable {
 
     var tree: Tree
     var duty: Duty
-    /// Somebody before did not answer, and this is the way around it.
+    /// An earlier member did not acknowledge the assignment, and this route bypasses it.
     var isRepair = false
 
-    /// Tells this duty from others; never 0. Nil when there is nothing to do.
+    /// A non-zero hash of the assignment; nil if there is nothing to forward.
     var mark: UInt32? {
         var hasher = Fingerprint.Hasher()
         switch duty {
@@ -50,25 +50,25 @@ struct ChunkRoute: Hashable, Sendable {
     func with(_ duty: Duty) -> ChunkRoute { ChunkRoute(tree: tree, duty: duty, isRepair: isRepair) }
 }
 
-/// Asks for a receipt.
+/// A request for an acknowledgement of a routed record.
 struct Ticket: Hashable, Sendable {
-    /// Where the receipt goes.
+    /// Where to send the acknowledgement.
     var address: Address
     var number: UInt64
 }
 
-/// A chunk on its way through this node.
+/// An encoded chunk that this node is forwarding, with its hop count.
 struct Payload: Sendable {
     var id: ChunkID
     var bytes: ArraySlice<UInt8>
-    /// Links travelled so far.
+    /// The number of links crossed so far.
     var hops: UInt64
 
-    /// One of several chunks of a version, or a single large value.
+    /// True for one of several chunks of a version, and for a single large value.
     var isBulky: Bool { !id.isComplete || bytes.count > 32 * 1_024 }
 }
 
-/// The beginning of a routed record; `count` times hops and a chunk follow.
+/// The header of a routed record. It is followed by `count` pairs of a hop count and a chunk.
 struct RoutedHead: Hashable, Sendable {
     var route: ChunkRoute
     var ticket: Ticket?
@@ -82,7 +82,7 @@ struct RoutedHead: Hashable, Sendable {
         static let spanEnds: UInt8 = 32
     }
 
-    /// More than any head takes.
+    /// An upper bound on the header's size.
     static let bytes = 80
 
     init(route: ChunkRoute, ticket: Ticket?, count: Int) {

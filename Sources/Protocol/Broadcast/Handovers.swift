@@ -1,38 +1,39 @@
-/// Duties that were handed to other members, until those say that they have them; and what their receipts tell of them and their regions.
+/// Tracks the forwarding assignments that this node has given to other members until they are acknowledged. From the acknowledgements it
+/// also learns which members are silent, and the round-trip time to each region.
 struct Handovers: Sendable {
     struct Handover: Sendable {
         let ticket: UInt64
         let member: ActorID
         let route: ChunkRoute
         let chunks: [ChunkID]
-        /// Who was given the same before, and did not answer.
+        /// The members that were given this assignment before and did not acknowledge it.
         let tried: [ActorID]
-        /// Whether another region may be reached by way of a neighbour, when its gateways do not answer.
+        /// Whether another region may be reached through a neighbour if its gateways do not respond.
         let mayDetour: Bool
         let isBulky: Bool
-        /// How long it may take behind another one to the same member.
+        /// The time allowed after the previous assignment to the same member is acknowledged.
         let patience: Duration
         var deadline: Instant
     }
 
-    /// The round trip to a region and how much it varies (RFC 6298, section 2), in microseconds. It starts with little variation: a node
-    /// that seldom writes has few samples, and an early repair costs only a copy.
+    /// The round-trip time to a region and its variation (RFC 6298, section 2), in microseconds. The initial variation is small: a node
+    /// that rarely writes has few samples, and an early repair costs only a duplicate.
     private struct Estimate: Sendable {
         var mean: Int64
         var deviation: Int64
     }
 
-    /// Receipts that are waited for. What is handed over beyond them is left to announcements and sync when it is lost.
+    /// The maximum number of unacknowledged assignments. If a further one is lost, announcements and sync repair it.
     static let limit = 4_096
-    /// Members that are remembered as silent, and regions whose round trips are.
+    /// The maximum number of silent members, and of regions with a round-trip estimate.
     static let silentLimit = 256
     static let regionsLimit = 256
-    /// How long a member that did not answer is passed over: by then it has answered or been declared down, or the link alone is cut.
+    /// How long an unresponsive member is avoided. By then it has responded or been declared down, or only the link to it is broken.
     private static let silence = Duration.seconds(10)
-    /// What a receiver may take for itself.
+    /// An allowance for the receiver's processing time.
     private static let slack = Duration.milliseconds(15)
 
-    /// Ascending by ticket.
+    /// In ascending order of ticket.
     private var open: [Handover] = []
     private var silent: [(member: ActorID, until: Instant)] = []
     private var estimates = SortedDictionary<UInt64, Estimate>()
@@ -41,25 +42,26 @@ struct Handovers: Sendable {
     var count: Int { open.count }
     var nextDeadline: Instant? { open.lazy.map(\.deadline).min() }
 
-    /// The time in microseconds, as far as that makes each a new one: so a receipt tells its round trip however late it comes.
+    /// Returns a unique ticket that is close to the current time in microseconds, so that even a late acknowledgement yields a round-trip
+    /// time.
     mutating func ticket(now: Instant) -> UInt64 {
         lastTicket = max(lastTicket + 1, Self.microseconds(now))
         return lastTicket
     }
 
-    /// False when the bound is reached.
+    /// Returns false if the limit has been reached.
     mutating func add(_ handover: Handover) -> Bool {
         guard open.count < Self.limit else { return false }
         open.append(handover)
         return true
     }
 
-    /// A member has answered. Returns the round trip; nil for a ticket that cannot be one of the last seconds.
+    /// Handles an acknowledgement and returns its round-trip time; nil if it is no usable sample.
     mutating func settle(_ ticket: UInt64, by member: ActorID, now: Instant) -> Duration? {
         if !silent.isEmpty { silent.removeAll { $0.member == member } }
         let index = open.partitioningIndex { $0.ticket >= ticket }
         if index < open.count, open[index].ticket == ticket, open[index].member == member {
-            // The next piece of a long transfer could not start before this one was through.
+            // The next piece of a long transfer could not start until this one had arrived, so extend its deadline.
             if open.remove(at: index).isBulky {
                 for later in index..<open.count where open[later].member == member {
                     open[later].deadline = max(open[later].deadline, now + open[later].patience)
@@ -72,7 +74,7 @@ struct Handovers: Sendable {
         return roundTrip < Self.silence ? roundTrip : nil
     }
 
-    /// Takes out those whose time is over; their members are silent from now on.
+    /// Removes and returns the overdue assignments, and marks their members as silent.
     mutating func overdue(now: Instant) -> [Handover] {
         let late = open.filter { $0.deadline <= now }
         guard !late.isEmpty else { return [] }
@@ -87,7 +89,7 @@ struct Handovers: Sendable {
 
     func isSilent(_ member: ActorID, now: Instant) -> Bool { silent.contains { $0.member == member && $0.until > now } }
 
-    /// It was handed something lately, and has not answered.
+    /// True if the member was recently given an assignment and has not acknowledged it.
     func awaits(_ member: ActorID, now: Instant) -> Bool { open.contains { $0.member == member } || isSilent(member, now: now) }
 
     func isAnybodySilent(now: Instant) -> Bool { silent.last.map { $0.until > now } ?? false }
@@ -105,12 +107,12 @@ struct Handovers: Sendable {
         estimates[region] = estimate
     }
 
-    /// Nil before the first receipt from there.
+    /// Nil before the first acknowledgement from the region.
     func roundTrip(to region: UInt64) -> Duration? { estimates[region].map { .microseconds($0.mean) } }
 
-    /// How long a receipt from a region is waited for; nil before the first one.
+    /// The acknowledgement timeout for a region; nil before the first sample.
     ///
-    /// - Parameter isCold: a connection may have to be made first, which takes another round trip.
+    /// - Parameter isCold: a connection may have to be established first, which takes another round trip.
     func patience(with region: UInt64, isCold: Bool) -> Duration? {
         estimates[region].map { .microseconds((isCold ? 2 : 1) * $0.mean + max(4 * $0.deviation, $0.mean / 8)) + Self.slack }
     }
@@ -118,6 +120,6 @@ struct Handovers: Sendable {
     private static func microseconds(_ instant: Instant) -> UInt64 { UInt64(max(0, instant.nanoseconds / 1_000)) }
 
     func checkInvariants() {
-        precondition(open.count <= Self.limit && silent.count <= Self.silentLimit, "handovers and silent members are within their bounds")
+        precondition(open.count <= Self.limit && silent.count <= Self.silentLimit, "the number of assignments or silent members exceeds its limit")
     }
 }

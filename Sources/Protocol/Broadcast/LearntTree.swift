@@ -1,18 +1,18 @@
-/// The baseline that Corrosion offers: one tree for all origins, learnt from duplicates and gaps (Plumtree; Leitao et al., 2007).
+/// Plumtree (Leitao et al., 2007), which Corrosion offers, as a baseline for measurements: one tree for all origins, learnt from duplicates
+/// and gaps.
 ///
-/// A node pushes to a few random members, and to whoever pushes to it. Who sends it a chunk that it has is pruned, and announces from then
-/// on; who has to be asked for one is grafted, and pushes again.
+/// A node pushes to a few random members and to every member that pushes to it. A peer that sends a duplicate is pruned and only announces
+/// from then on. A peer that has to be asked for a chunk is grafted and pushes again.
 struct LearntTree: Sendable {
-    /// Eager and lazy peers together.
+    /// The maximum number of eager and lazy peers together.
     static let limit = 64
 
     private(set) var eager: [Address] = []
     private(set) var lazy: [Address] = []
-    /// The members were so many when the peers were drawn.
+    /// The cluster's size when the peers were chosen.
     private var drawnAmong = 0
 
-    /// Lets go of peers that are gone, and draws others. Draws all anew when the cluster has doubled, or those that came first would have
-    /// all the links.
+    /// Replaces departed peers. Chooses all peers again when the cluster has doubled, or the earliest members would have all the links.
     mutating func refresh(_ members: MemberTable, own: ActorID, wanted: Int, random: inout Random) {
         if members.count >= 2 * drawnAmong { (eager, lazy, drawnAmong) = ([], [], members.count) }
         let present = members.lazy.map(\.address).filter { [eager, lazy] in eager.contains($0) || lazy.contains($0) }.sorted()

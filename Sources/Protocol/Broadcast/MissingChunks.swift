@@ -1,28 +1,28 @@
-/// Chunks that were announced to this node and have not come: whom to ask for them, and when.
+/// The chunks that were announced to this node and have not arrived, with the peers to request them from and the deadlines.
 ///
-/// A chunk waits `graftDelay` for its eager copy, then its announcers are asked one after the other, `graftTimeout` apart.
-/// When nobody is left to ask it is forgotten here: sync compares what was applied, so it does not need to be told.
+/// The node waits `graftDelay` for the pushed copy, then asks the announcers one by one, `graftTimeout` apart. When no announcer is left,
+/// the chunk is dropped from this list. Sync compares ledgers, so it finds the chunk without being told.
 struct MissingChunks: Sendable {
     private struct Entry: Sendable {
-        /// In the order in which they announced the chunk, each once.
+        /// Distinct, in the order of their announcements.
         var announcers: [Address]
         var asked = 0
-        /// Which of the queue's deadlines counts; an older one is stale.
+        /// The current deadline. Queue items with another deadline are stale.
         var deadline: Instant
     }
 
-    /// What is to be done about the chunks whose deadline has passed.
+    /// The actions for the chunks whose deadline has passed.
     struct Due {
-        /// Whom to ask for what, in the order of the deadlines.
+        /// The peer to ask for each chunk, in deadline order.
         var grafts: [(Address, ChunkID)] = []
-        /// Chunks that are given up here.
+        /// The number of chunks that are left to sync.
         var abandoned = 0
     }
 
     private let configuration: BroadcastConfiguration
     private let limit: Int
     private var entries: [ChunkID: Entry] = [:]
-    // Two queues, because each of the two pauses alone keeps deadlines in order.
+    // Each of the two delays has its own queue, which keeps each queue in deadline order.
     private var waiting = Queue<(deadline: Instant, id: ChunkID)>()
     private var asked = Queue<(deadline: Instant, id: ChunkID)>()
 
@@ -32,7 +32,7 @@ struct MissingChunks: Sendable {
     }
 
     var count: Int { entries.count }
-    /// When the next deadline passes, stale ones included; nil when none is outstanding.
+    /// The earliest deadline, including stale ones; nil if there is none.
     var nextDeadline: Instant? {
         switch (waiting.first?.deadline, asked.first?.deadline) {
         case (let left?, let right?): min(left, right)
@@ -40,9 +40,9 @@ struct MissingChunks: Sendable {
         }
     }
 
-    /// Returns false when the bound was reached and the announcement was dropped.
+    /// Records an announcement. Returns false if it was dropped because of the limit.
     ///
-    /// - Parameter delay: a shorter wait than `graftDelay`. It does not end before those that began earlier.
+    /// - Parameter delay: a shorter wait than `graftDelay`. It does not end before waits that began earlier.
     mutating func announced(_ id: ChunkID, by announcer: Address, now: Instant, delay: Duration? = nil) -> Bool {
         if let known = entries[id] {
             if known.announcers.count < configuration.graftAttempts, !known.announcers.contains(announcer) {
@@ -50,7 +50,7 @@ struct MissingChunks: Sendable {
             }
             return true
         }
-        // Stale deadlines of chunks that came meanwhile take room too.
+        // The stale deadlines of chunks that have arrived also take memory.
         guard entries.count < limit, waiting.count < 4 * limit else { return false }
         let deadline = now + min(delay ?? configuration.graftDelay, configuration.graftDelay)
         entries[id] = Entry(announcers: [announcer], deadline: deadline)
@@ -58,13 +58,13 @@ struct MissingChunks: Sendable {
         return true
     }
 
-    /// The chunk came, or need not come any more.
+    /// Stops waiting for a chunk.
     mutating func resolve(_ id: ChunkID) {
-        // Nearly always there is nothing, and an empty dictionary is not worth hashing for.
+        // The dictionary is nearly always empty, and then the hash need not be computed.
         if !entries.isEmpty { entries.removeValue(forKey: id) }
     }
 
-    /// Moves on every chunk whose deadline has passed, but for those that came another way.
+    /// Advances every chunk whose deadline has passed to its next announcer, and drops those that have arrived another way.
     mutating func due(now: Instant, isKnown: (ChunkID) -> Bool) -> Due {
         var result = Due()
         while let item = popDue(now: now) {
@@ -92,7 +92,7 @@ struct MissingChunks: Sendable {
     }
 
     func checkInvariants() {
-        precondition(entries.count <= limit, "announced chunks are within their bound")
+        precondition(entries.count <= limit, "the number of missing chunks exceeds its limit")
         precondition(entries.count <= waiting.count + asked.count, "every announced chunk has a deadline")
     }
 }

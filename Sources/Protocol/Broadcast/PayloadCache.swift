@@ -1,26 +1,27 @@
-/// The chunks that passed through lately, to answer grafts. Bounded in chunks, bytes and time; the oldest goes first.
+/// Caches recently forwarded chunks to answer grafts. It is limited by count, size and age, and evicts the oldest chunk first.
 ///
-/// Being in the cache also means having been passed on: a copy that comes again is offered to the store again if it has to
-/// be, but it is not forwarded again. So a chunk that no store accepts does not go round in circles.
+/// A cached chunk also counts as forwarded. A duplicate is offered to the store again if necessary, but is not forwarded again, so a chunk
+/// that every store refuses does not circulate forever.
 ///
-/// Under load it is full at every node of a simulation. So each chunk stands in it once, in a ring, and an index leads there.
+/// Under load the cache is full at every node of a simulation, so it is compact: each chunk is stored once in a ring buffer, with a hash
+/// index.
 struct PayloadCache: Sendable {
     struct Entry: Hashable, Sendable {
         fileprivate let id: ChunkID
         let bytes: ArraySlice<UInt8>
         fileprivate let inserted: Instant
-        /// `ChunkRoute.mark` of the last duty in each tree.
+        /// The `ChunkRoute.mark` of the last assignment in each tree.
         fileprivate var duties = SIMD2<UInt32>.zero
-        /// Links that the chunk had travelled when it came; 0 for our own.
+        /// The chunk's hop count on arrival; 0 for this node's own.
         let hops: UInt32
-        /// False for a chunk that came by graft, or went down the regional trees alone: a late eager copy is still pushed on, once.
+        /// False if the chunk came by graft or only through the regional trees. A late eager copy is then still pushed on, once.
         var isPushed: Bool
 
         fileprivate var payload: Payload { Payload(id: id, bytes: bytes, hops: UInt64(hops)) }
     }
 
     private struct Slot: Sendable {
-        /// Of the chunk's name; 0 in a slot that is free.
+        /// A hash of the chunk ID; 0 in a free slot.
         var tag: UInt32 = 0
         var place: UInt32 = 0
     }
@@ -28,10 +29,10 @@ struct PayloadCache: Sendable {
     private let chunkLimit: Int
     private let byteLimit: Int
     var lifetime: Duration
-    /// Has a power of two of places, or none; `count` are taken from `oldest` on.
+    /// Its size is zero or a power of two. `count` entries are in use, starting at `oldest`.
     private var ring: [Entry?] = []
     private var oldest = 0
-    /// Twice as many, found by tag with linear probing.
+    /// The index: twice the size of the ring, with linear probing.
     private var slots: [Slot] = []
     private(set) var count = 0
     private(set) var bytes = 0
@@ -48,7 +49,8 @@ struct PayloadCache: Sendable {
 
     func payload(_ id: ChunkID) -> Payload? { self[id]?.payload }
 
-    /// False when that duty was the last one for the chunk in its tree: whoever hands it over again has missed the receipt.
+    /// Records an assignment for a chunk. Returns false if it repeats the last one in its tree, because the sender missed the
+    /// acknowledgement.
     mutating func markDone(_ id: ChunkID, _ mark: UInt32, in tree: ChunkRoute.Tree) -> Bool {
         guard let place = place(of: id) else { return true }
         defer { ring[place]?.duties[Int(tree.rawValue)] = mark }
@@ -57,7 +59,7 @@ struct PayloadCache: Sendable {
 
     mutating func markPushed(_ id: ChunkID) { if let place = place(of: id) { ring[place]?.isPushed = true } }
 
-    /// Returns how many chunks had to go before their time to make room.
+    /// Returns the number of chunks that were evicted before their lifetime ended.
     mutating func insert(_ id: ChunkID, bytes slice: ArraySlice<UInt8>, hops: UInt64, isPushed: Bool, now: Instant) -> Int {
         guard !contains(id) else { return 0 }
         while count > 0, let inserted = ring[oldest]?.inserted, now - inserted > lifetime { removeFirst() }
@@ -73,15 +75,15 @@ struct PayloadCache: Sendable {
         return evicted
     }
 
-    /// The newest chunks that came since some moment.
+    /// The IDs of the newest chunks inserted since `start`.
     func names(since start: Instant, limit: Int) -> [ChunkID] { newest(max(0, limit)).filter { $0.inserted >= start }.map(\.id) }
 
-    /// The chunks of one actor that were pushed since some moment, the oldest first.
+    /// The chunks of one actor that were pushed since `start`, oldest first.
     func pushed(of actor: ActorID, since start: Instant) -> [Payload] {
         newest(count).filter { $0.id.actor == actor && $0.isPushed && $0.inserted >= start }.map(\.payload)
     }
 
-    /// Lets the oldest chunk go; false when there is none.
+    /// Evicts the oldest chunk. Returns false if the cache is empty.
     mutating func dropOldest() -> Bool {
         guard count > 0 else { return false }
         removeFirst()
@@ -89,13 +91,13 @@ struct PayloadCache: Sendable {
     }
 
     func checkInvariants() {
-        precondition(count <= chunkLimit && bytes <= byteLimit, "the cache is within its bounds")
-        precondition(count == 0 || ring[oldest].flatMap { place(of: $0.id) } == oldest, "the index leads to the oldest chunk")
+        precondition(count <= chunkLimit && bytes <= byteLimit, "the cache exceeds its limits")
+        precondition(count == 0 || ring[oldest].flatMap { place(of: $0.id) } == oldest, "the index must find the oldest chunk")
     }
 
     // MARK: The ring and its index
 
-    /// The oldest of them first.
+    /// The newest `wanted` entries, oldest first.
     private func newest(_ wanted: Int) -> [Entry] { (max(0, count - wanted)..<count).compactMap { ring[(oldest + $0) & (ring.count - 1)] } }
 
     private static func tag(of id: ChunkID) -> UInt32 { UInt32(truncatingIfNeeded: id.digest) | 1 << 31 }
@@ -129,11 +131,11 @@ struct PayloadCache: Sendable {
     }
 
     private mutating func removeFirst() {
-        guard let entry = ring[oldest].take() else { preconditionFailure("a cache that is over its bound holds something") }
+        guard let entry = ring[oldest].take() else { preconditionFailure("cannot evict from an empty cache") }
         let (tag, mask) = (Self.tag(of: entry.id), slots.count - 1)
         var hole = Int(tag) & mask
         while slots[hole].tag != tag || slots[hole].place != oldest { hole = (hole + 1) & mask }
-        // Those behind it that would be looked for across the hole move into it.
+        // Backward-shift deletion: later slots whose probe sequence crosses the hole move into it.
         var next = (hole + 1) & mask
         while slots[next].tag != 0 {
             if (next - Int(slots[next].tag)) & mask >= (next - hole) & mask {

@@ -1,7 +1,7 @@
-/// The members as the regional trees see them: all of this node's own region, and of every region a few that take chunks there.
+/// The members as the regional trees see them: all members of this node's region, and a few gateways for each region.
 ///
-/// Those few, its gateways, are the same for whatever this node sends, so that the connections to them stand. They are those whose hash
-/// together with the node's own is least: every node has others, and a change of the members rarely changes them.
+/// This node uses the same gateways for everything that it sends, so the connections to them stay open. They are chosen by rendezvous
+/// hashing with this node's ID, so each node has different gateways and a membership change rarely replaces them.
 struct RegionMap: Sendable {
     typealias Place = MemberTable.Place
 
@@ -11,7 +11,7 @@ struct RegionMap: Sendable {
         fileprivate var first = Ranking()
         fileprivate var second = Ranking()
 
-        /// The gateway for a tree, then who stands in for it. The node itself is not among them.
+        /// The gateway for a tree at rank 0, and its substitutes at higher ranks. This node is never among them.
         func gateway(_ rank: Int, in tree: ChunkRoute.Tree) -> Place? {
             let ranking = (tree == .first) == (rank % 2 == 0) ? first : second
             return rank < 2 ? ranking.best?.place : ranking.next?.place
@@ -20,7 +20,7 @@ struct RegionMap: Sendable {
         static let ranks = 0..<4
     }
 
-    /// The best two of the members that are inner nodes of one tree.
+    /// The two best-scoring members among the inner nodes of one tree.
     fileprivate struct Ranking: Sendable {
         var best: (score: UInt64, place: Place)?
         var next: (score: UInt64, place: Place)?
@@ -34,22 +34,23 @@ struct RegionMap: Sendable {
         }
     }
 
-    /// Those that have other members than this node, ascending by name. Members that say none are a region like any other, named 0.
+    /// The regions that have a member other than this node, in ascending order of name. Members without a region form the region 0.
     private(set) var regions: [Region] = []
     /// The members of this node's region, itself included, ascending by actor.
     private(set) var local: [Place] = []
-    /// Where this node stands in `local`.
+    /// This node's index in `local`.
     private(set) var ownIndex = 0
-    /// Members that are not known to follow routes, and are in no region of this map.
+    /// The number of members that are not known to support routes. They are in no region of this map.
     private(set) var strangers = 0
 
     init() {}
 
-    /// Costs a look at every present member.
+    /// O(members).
     init(_ context: NodeContext, own actor: ActorID, in home: UInt64) {
         let members = context.members
         var isLocal = [Bool](repeating: false, count: members.places.count)
-        // In the order of their places, which is that of the memory. Most have the attributes of a member before them.
+        // Iterate in place order, which is memory order. `known` caches the region of each attributes index, because most members share
+        // their attributes.
         var known = [Int](repeating: 0, count: context.traits.count)
         for place in members.places where place != MemberTable.own && members[place].state.isPresent {
             let (other, attributes) = (members[place].record.actor, Int(members[place].attributes))
@@ -83,7 +84,7 @@ struct RegionMap: Sendable {
         return index < regions.count && regions[index].name == name ? regions[index] : nil
     }
 
-    /// Those of `local` whose actors lie in a span.
+    /// The indices in `local` of the members in a span.
     func indices(in span: ChunkRoute.Span, of members: MemberTable) -> Range<Int> {
         func index(of actor: ActorID) -> Int { actor.position(among: local.count) { members[local[$0]].record.actor } }
         let start = index(of: span.start)

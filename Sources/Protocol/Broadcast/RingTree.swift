@@ -1,33 +1,32 @@
-/// The two trees of one origin, computed from the sorted members alone: no state for a link, no message to build them.
+/// The eager and lazy broadcast trees of one origin. They are computed from the sorted member list alone, so they need no per-link state
+/// and no setup messages.
 ///
-/// The members are seen as a ring in ascending order of actor, turned so that the origin stands at position 0. In the
-/// eager tree the children of position `p` are `k*p + 1 ... k*p + k`, as in a heap. The lazy tree is the same heap over
-/// the ring turned the other way, so that the few inner nodes of one tree are leaves of the other (for k >= 3): a node
-/// whose eager parent is dead still hears announcements from somebody else. Every origin turns the ring differently, so
-/// over all origins everybody carries the same load.
+/// The members form a ring in ascending order of actor ID, rotated so that the origin is at position 0. In the eager tree the children of
+/// position `p` are `k*p + 1 ... k*p + k`, as in a heap. The lazy tree is the same heap over the reversed ring. For k >= 3 the inner nodes
+/// of one tree are leaves of the other, so a node whose eager parent is dead still gets announcements. Each origin rotates the ring
+/// differently, which balances the load.
 ///
-/// In a small cluster, of up to twice as many members as a node has children, everybody is a child of the origin, and each of them passes
-/// on what is new to the next in the ring: so two ways lead to everybody, and a link that is cut costs one more hop. Announcements go
-/// round the other way.
+/// In a small cluster of up to 2k members, every member is a child of the origin and also forwards new chunks to its successor in the ring.
+/// Every member then has two paths, and a broken link costs one extra hop. Announcements go around in the other direction.
 ///
-/// An origin that is not among the members is taken to stand where it would be sorted in. So nodes that have not heard of
-/// it yet, or have given it up already, compute the same trees as those who know it.
+/// An origin that is not in the member list is placed where it would sort. Nodes that do not know it yet, or have removed it, therefore
+/// compute the same trees as the others.
 ///
-/// Source: two trees with lazy repair follow Plumtree (Leitao et al., 2007); computing them from full membership instead
-/// of learning them is our deviation, because every node is a source and one learnt tree serves one source well.
+/// Source: eager push with lazy repair follows Plumtree (Leitao et al., 2007). The trees are computed instead of learnt because every node
+/// is a source, and one learnt tree serves only one source well.
 struct RingTree: Sendable {
     private let members: MemberTable
     private let fanout: Int
     /// Index in `members` of ring position 1.
     private let first: Int
-    /// Ring positions, the origin's included.
+    /// The number of ring positions, including the origin's.
     private let count: Int
     /// This node's position; 0 when it is the origin.
     let position: Int
 
     /// - Parameters:
-    ///   - members: the present ones count.
-    ///   - own: index of this node in `members`.
+    ///   - members: only the present members count.
+    ///   - own: this node's index in `members`.
     init(members: MemberTable, own: Int, origin: ActorID, fanout: Int) {
         let insertion = members.insertionIndex(of: origin)
         let isMember = insertion < members.count && members[insertion].actor == origin
@@ -52,13 +51,13 @@ struct RingTree: Sendable {
     /// Positions of the children in the lazy tree, counted along the reversed ring; empty for a leaf.
     var lazyPositions: Range<Int> {
         guard isSmall else { return children(of: position == 0 ? 0 : count - position) }
-        // Of three, each hears of a chunk from both of the others already.
+        // In a cluster of three, each member already gets the chunk from both of the others.
         guard position > 0, count > 3 else { return 1..<1 }
         let next = position > 1 ? count - position + 1 : 1
         return next..<(next + 1)
     }
 
-    /// True when the origin reaches everybody itself. Two alone need no ring.
+    /// True if the origin reaches every member directly. Two members need no ring.
     private var isSmall: Bool { count > 2 && count <= 2 * fanout }
 
     func eagerChild(_ position: Int) -> MemberRecord { member(at: position) }

@@ -1,4 +1,4 @@
-/// Of two conditions of one member the one with the greater stamp is the later.
+/// The version of a member's health report. Of two reports, the one with the greater stamp is newer.
 struct ConditionStamp: Hashable, Comparable, Sendable {
     var generation: UInt64
     var serial: UInt64
@@ -10,21 +10,22 @@ struct ConditionStamp: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a member has said at one time. It names the member, because whoever comes after its death hears of it in no other way.
+/// A `NodeHealth` together with the member's address, host and region, as the member encoded it. It includes the identity because a node
+/// that joins after the member's death has no other way to learn it.
 struct ConditionWords: Hashable, Sendable {
-    /// Leaves room for fields of later builds.
+    /// Leaves space for fields of newer releases.
     static let byteLimit = 2 * MemberCondition.byteLimit
 
-    /// Passed on as they came.
+    /// The encoding as received, which is forwarded unchanged.
     let bytes: [UInt8]
     let address: Address
-    /// Empty where it says none.
+    /// Empty if the member has none.
     let host: String
     let region: String
     let condition: MemberCondition
 
     init(bytes: ArraySlice<UInt8>) throws(MalformedInput) {
-        guard bytes.count <= Self.byteLimit else { throw MalformedInput("a condition of \(bytes.count) bytes") }
+        guard bytes.count <= Self.byteLimit else { throw MalformedInput("a health report of \(bytes.count) bytes is too large") }
         var reader = ByteReader(bytes)
         address = try reader.readAddress()
         host = try reader.readPlain(limit: MemberAttributes.byteLimit)
@@ -39,33 +40,33 @@ struct ConditionWords: Hashable, Sendable {
         writer.writeString(member.attributes.host ?? "")
         writer.writeString(member.attributes.region ?? "")
         condition.write(to: &writer)
-        guard let words = try? ConditionWords(bytes: writer.bytes[...]) else { preconditionFailure("a node reads its own condition") }
+        guard let words = try? ConditionWords(bytes: writer.bytes[...]) else { preconditionFailure("a node's own health report must be decodable") }
         self = words
     }
 }
 
-/// A member's condition on its way. Times are ages, so that no two clocks have to agree.
+/// A member's health report as it is gossiped. Times are sent as ages, so the nodes' clocks need not agree.
 struct ConditionItem: Hashable, Sendable {
     var actor: ActorID
     var stamp: ConditionStamp
     var age = Duration.zero
-    /// Alive, down or left, as the sender sees it, and for how long it has been gone.
+    /// The member's state according to the sender, and how long ago it departed.
     var state = Member.State.alive
     var goneFor = Duration.zero
     var words: ConditionWords
 
-    /// Bytes that it takes at most.
+    /// An upper bound on the encoded size.
     var size: Int { words.bytes.count + 56 }
 }
 
-/// What nodes say to each other of conditions (`docs/reference/wire-format.md`).
+/// A message of the health gossip protocol (`docs/reference/wire-format.md`).
 ///
-/// A kind of message beside those of `MessageKind`, because programs switch over these. It goes to members with the feature only.
+/// Its message kind is not a case of `MessageKind`, which is frozen. It is sent only to members that advertise the feature.
 struct ConditionMessage: Hashable, Sendable {
     static let kind: UInt8 = 5
-    /// Stamps, actors or conditions in one message.
+    /// The maximum number of stamps, actors or reports in one message.
     static let itemLimit = 4_096
-    /// Bytes before the first item, at most.
+    /// An upper bound on the size of the message before its first item.
     static let headBytes = 48
 
     struct Stamped: Hashable, Sendable {
@@ -74,23 +75,23 @@ struct ConditionMessage: Hashable, Sendable {
     }
 
     enum Body: Hashable, Sendable {
-        /// Along the tree.
+        /// New reports, sent along the tree.
         case news([ConditionItem])
-        /// One for each bucket, of which there are 2^bits.
+        /// Starts a comparison: one checksum for each of 2^bits buckets.
         case sums([UInt32])
-        /// All that the sender has in these buckets.
+        /// The stamps of all reports that the sender has in these buckets.
         case stamps(bits: Int, buckets: [UInt8], [Stamped])
         case wants([ActorID])
-        /// What a comparison has shown the receiver to lack.
+        /// The reports that a comparison has shown the receiver to lack.
         case repairs([ConditionItem])
         case lagQuestion
         case lags([ArrivalLag])
     }
 
     var sender: ActorID
-    /// Where answers go.
+    /// The address to reply to.
     var address: Address
-    /// Nil: of a later build.
+    /// Nil for a kind from a newer release.
     var body: Body?
 
     init(from sender: ActorID, at address: Address, _ body: Body) {
@@ -132,7 +133,7 @@ struct ConditionMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// - Parameter reader: behind the envelope.
+    /// - Parameter reader: positioned after the envelope.
     init(from reader: ByteReader) throws(MalformedInput) {
         var reader = reader
         sender = try reader.readActor()
@@ -147,7 +148,7 @@ struct ConditionMessage: Hashable, Sendable {
         case 3:
             let (bits, buckets) = (try reader.readBits(), try reader.readBytes())
             guard buckets.count <= 1 << bits, buckets.allSatisfy({ Int($0) < 1 << bits }) else {
-                throw MalformedInput("a bucket that there is not")
+                throw MalformedInput("bucket index out of range")
             }
             var stamps: [Stamped] = []
             for _ in 0..<(try reader.readCount(limit: Self.itemLimit, of: "stamps")) { stamps.append(try reader.readStamped()) }
@@ -184,7 +185,7 @@ extension ByteWriter {
 
 extension ByteReader {
     fileprivate mutating func readBits() throws(MalformedInput) -> Int {
-        try readCount(limit: VersionLedger.bucketBits, of: "bits of buckets")
+        try readCount(limit: VersionLedger.bucketBits, of: "bucket bits")
     }
 
     fileprivate mutating func readStamped() throws(MalformedInput) -> ConditionMessage.Stamped {

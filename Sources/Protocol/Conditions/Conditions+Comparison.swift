@@ -1,35 +1,36 @@
-/// How two nodes find the conditions that one of them lacks: sums of buckets, the stamps in those that differ, the conditions.
+/// Anti-entropy for health reports. Two nodes exchange bucket checksums, then the stamps in the buckets that differ, then the missing
+/// reports.
 ///
-/// Neither keeps anything between the steps. What is lost, or is more than one answer takes, is found by the next comparison.
+/// Neither keeps state between the steps. Anything that is lost, or does not fit in one response, is found by the next comparison.
 extension Conditions {
     struct Comparison: Sendable {
-        /// When this node began one last, and when the next is due though nothing seems amiss.
+        /// When this node last started a comparison, and when the next regular one is due.
         var last: Instant?
         var next = Instant.zero
-        /// So many more follow each other closely.
+        /// The number of further comparisons to run in quick succession.
         var hurried = 0
-        /// Stands for who took part at the last beat.
+        /// A hash of the participating members at the last report.
         var peers: UInt64 = 0
-        /// Bytes that answers may still take in the second that ends then.
+        /// The remaining byte budget for responses in the second that ends at `until`.
         var allowance = (bytes: 0, until: Instant.zero)
     }
 
     static let comparisonPeriod = Duration.seconds(30)
-    /// Comparisons that follow a change of the members, or a repair, and the least time between them.
+    /// The number of comparisons that follow a membership change or a repair, and the minimum time between them.
     static let hurriedComparisons = 3
     static let hurriedPause = Duration.milliseconds(900)
-    /// Bytes of one answer. Once all answers of a second have so many, the rest of its questions get none.
+    /// The maximum size of one response, and the budget for all responses in one second. Further requests in that second are dropped.
     static let answerBytes = 128 * 1_024
-    /// A condition that is older than this when a comparison brings it was not merely on its way.
+    /// A report that is older than this when a comparison delivers it was lost, not merely in flight.
     private static let travelTime = Duration.seconds(10)
-    /// Who learns of more members at once has just come, and its neighbours know them.
+    /// A node that learns of more members than this at once has just joined, and its neighbours already know them.
     private static let bulk = 32
     private static let membersInBucket = 16
 
     mutating func compareIfDue(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         let others = context.peers.map { context.members[$0].record }.filter { $0.actor != actor }
         let peers = others.reduce(UInt64(0)) { $0 &+ mixed($1.actor.low ^ mixed($1.generation)) }
-        // News is lost while the members differ on the tree.
+        // Updates get lost while the members disagree about the tree.
         if peers != comparison.peers { (comparison.peers, comparison.hurried) = (peers, Self.hurriedComparisons) }
         let isHurried = comparison.hurried > 0 && (comparison.last.map { now - $0 >= Self.hurriedPause } ?? true)
         guard isHurried || now >= comparison.next, let peer = random.element(of: others) else { return }
@@ -53,7 +54,7 @@ extension Conditions {
         return sums
     }
 
-    /// Stamps or actors that one message takes.
+    /// The maximum number of stamps or actors in one message.
     private var stampLimit: Int { max(1, min(ConditionMessage.itemLimit, (min(Self.answerBytes, limits.messageBytes) - 512) / 34)) }
 
     mutating func answer(
@@ -106,7 +107,7 @@ extension Conditions {
         var room = min(Self.answerBytes, limits.messageBytes) - ConditionMessage.headBytes
         for member in members {
             guard let entry = entries[member] else { continue }
-            // Otherwise two could keep alive between them somebody whom nobody knows.
+            // Otherwise two nodes could keep the report of an unknown member alive between them forever.
             if case .strange = entry.standing { continue }
             let item = item(entry, of: member, now: now)
             guard item.size <= room else { break }
@@ -121,7 +122,7 @@ extension Conditions {
     ) {
         let isBulk = items.count(where: { entries[$0.actor] == nil }) > Self.bulk
         for item in items {
-            // What the tree did not bring here, it has not brought to the neighbours behind this node either.
+            // A report that the tree did not deliver here has not reached the neighbours beyond this node either, so forward it.
             let informant = isBulk && entries[item.actor] == nil ? nil : peer
             guard learn(item, from: informant, now: now, context: context, into: &effects) else { continue }
             if isBulk || item.age > Self.travelTime { comparison.hurried = Self.hurriedComparisons }

@@ -1,12 +1,12 @@
-/// What `Conditions` may know of the members, at the moment of an event.
+/// The view of the membership that `HealthGossip` gets while one event is handled.
 struct ConditionContext {
     var own: Member
     var members: MemberTable
-    /// By the index that an entry of `members` has for its attributes.
+    /// Indexed by the attributes index of an entry of `members`.
     var traits: [MemberTraits]
     var goneSince: [ActorID: Instant] = [:]
 
-    /// Present members with the feature, this node included, in ascending order of actor. O(n).
+    /// The present members that support health reports, including this node, in ascending order of actor. O(n).
     var peers: [MemberTable.Place] {
         members.indices.map(members.place(at:)).filter {
             members[$0].record.actor == own.record.actor || traits[Int(members[$0].attributes)].features.contains(.conditions)
@@ -14,16 +14,16 @@ struct ConditionContext {
     }
 }
 
-/// Knows of every member, also of the dead, how it said last that it is.
+/// Gossips health reports, so that every node has the last report of every member, including departed ones.
 ///
-/// A node tells its condition when that has changed enough, and the less often the larger the cluster is. News goes along one tree over
-/// the members, so that each hears it once, however many change at the same time. What the tree loses, and what was said before a node
-/// came, is found by comparing with a random member (`Conditions+Comparison.swift`). The engine gives the beat, by saying how the node is.
+/// A node publishes its report when it has changed enough, and less often the larger the cluster is. Updates travel along one spanning
+/// tree, so each member receives each update once, however many change at the same time. Comparisons with random members recover lost
+/// updates and those from before a node joined. The engine drives this state machine by submitting the node's own health every few seconds.
 struct Conditions: Sendable {
-    /// What has become of a member.
+    /// A member's membership state, as far as its report is concerned.
     enum Standing: Hashable, Sendable {
         case present
-        /// Membership has not heard of it, and nobody has said that it is gone.
+        /// Membership does not know the member, and no peer has reported it as departed.
         case strange(since: Instant)
         case gone(Member.State, since: Instant)
     }
@@ -31,22 +31,22 @@ struct Conditions: Sendable {
     struct Entry: Sendable {
         var stamp: ConditionStamp
         var words: ConditionWords
-        /// When the member said it.
+        /// When the member published the report.
         var said: Instant
         var standing: Standing
-        /// It waits to be passed on, and this is who need not be told.
+        /// Set while the report is waiting to be forwarded: the member that it came from, which need not get it back.
         var informant: ActorID?
     }
 
-    /// Children of a member in the tree.
+    /// The number of children per member in the tree.
     static let fanout = 4
-    /// Each neighbour in the tree is sent so many bytes of news at most, and then none for so long.
+    /// Each tree neighbour is sent at most `updateBytes` of updates, followed by a pause of `updatePause`.
     static let newsBytes = 16 * 1_024
     static let newsPause = Duration.milliseconds(500)
-    /// How long the condition of somebody is kept of whom membership does not hear.
+    /// How long the report of a member that membership does not know is kept.
     static let strangerPatience = Duration.seconds(30)
 
-    /// The least time between two conditions of one member. All together say at most 50 grave things a second, and 2 slight ones.
+    /// The minimum time between two reports of one member. The whole cluster publishes at most 50 serious and 2 minor changes per second.
     static func pause(before change: MemberCondition.Change, members: Int) -> Duration {
         change == .grave ? max(.seconds(1), .milliseconds(20 * members)) : max(.seconds(10), .milliseconds(500 * members))
     }
@@ -56,9 +56,9 @@ struct Conditions: Sendable {
     let limits: Limits
     private let membership: MembershipConfiguration
     var random: Random
-    /// This node's own included; at most `Limits.members`.
+    /// At most `Limits.members` reports, including this node's own.
     private(set) var entries = SortedDictionary<ActorID, Entry>()
-    /// The greatest stamp that others have of this node. An earlier process of it may have got further.
+    /// The greatest stamp that peers have for this node. An earlier process may have used a higher stamp than the current one.
     private var floor = ConditionStamp.zero
     private var news = Queue<ActorID>()
     private var nextNews = Instant.zero
@@ -76,7 +76,7 @@ struct Conditions: Sendable {
 
     // MARK: Events
 
-    /// The engine says how this node is, every few seconds.
+    /// Takes this node's current health from the engine, which calls this every few seconds, and does the periodic work.
     mutating func beat(_ condition: MemberCondition, now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         review(now: now, context: context)
         survey.forget(now: now)
@@ -107,13 +107,13 @@ struct Conditions: Sendable {
         passOn(now: now, context: context, into: &effects)
     }
 
-    /// The node has left the cluster. Should it come back, comparisons make up for what it did not pass on.
+    /// Drops the queued updates because the node has left the cluster. If it returns, comparisons recover them.
     mutating func dropNews() {
         isNewsScheduled = false
         while let member = news.popFirst() { entries[member]?.informant = nil }
     }
 
-    /// Somebody looks at the lags of other members.
+    /// Requests the replication lag of other members, because an operator is viewing it.
     mutating func askForLags(now: Instant, context: ConditionContext, into effects: inout some EffectSink) {
         for member in survey.choose(now: now, context: context) {
             send(.lagQuestion, to: member.address, context: context, into: &effects)
@@ -129,18 +129,18 @@ struct Conditions: Sendable {
             guard change != .none, now - told.said >= Self.pause(before: change, members: context.members.count) else { return }
         }
         var stamp = max(floor, told?.stamp ?? .zero)
-        // A random start keeps a generation that comes twice, as after a restore, from saying two things under one stamp.
+        // A random first serial keeps a generation that is used twice, as after a restore, from publishing two reports with the same stamp.
         if stamp.generation < generation { stamp = ConditionStamp(generation: generation, serial: random.below(UInt64(8_192))) }
         stamp.serial = min(stamp.serial + 1, MemberClaim.counterLimit)
         keep(Entry(stamp: stamp, words: words, said: now, standing: .present, informant: actor), of: actor)
     }
 
-    /// Somebody has this stamp of this node.
+    /// Records that a peer has this stamp for this node.
     mutating func heardOfItself(_ stamp: ConditionStamp) { floor = max(floor, stamp) }
 
-    /// Returns whether the item was new.
+    /// Stores a received report, and returns true if it was new.
     ///
-    /// - Parameter informant: nil: it is not to be passed on.
+    /// - Parameter informant: the peer that it came from; nil if it must not be forwarded.
     @discardableResult
     mutating func learn(
         _ item: ConditionItem, from informant: ActorID?, now: Instant, context: ConditionContext, into effects: inout some EffectSink
@@ -154,7 +154,7 @@ struct Conditions: Sendable {
         guard known.map({ $0 < item.stamp }) ?? true,
             let standing = standing(of: item.actor, item.stamp, formerly: told, now: now, context: context)
         else { return false }
-        // The last place is this node's own.
+        // The last entry is reserved for this node's own report.
         guard known != nil || entries.count + (entries[actor] == nil ? 1 : 0) < limits.members else {
             effects.measure(.dropped(.members))
             return false
@@ -168,7 +168,7 @@ struct Conditions: Sendable {
         entries[member] = entry
     }
 
-    /// Nil when the condition is of no interest any more: a later process has taken the place, or the member is gone for too long.
+    /// Nil if the report is obsolete: a newer run has replaced the member, or it departed too long ago.
     private func standing(
         of member: ActorID, _ stamp: ConditionStamp, formerly: Standing, now: Instant, context: ConditionContext
     ) -> Standing? {
@@ -235,7 +235,7 @@ struct Conditions: Sendable {
         return batch
     }
 
-    /// Parent and children, as in a heap over the members that take part.
+    /// This node's parent and children in a heap of the participating members.
     private func neighbours(_ context: ConditionContext) -> [MemberRecord] {
         let peers = context.peers
         let own = peers.partitioningIndex { context.members[$0].record.actor >= actor }
@@ -244,7 +244,7 @@ struct Conditions: Sendable {
         return positions.map { context.members[peers[$0]].record }
     }
 
-    /// Returns the bytes that it took.
+    /// Returns the size of the message.
     @discardableResult
     func send(_ body: ConditionMessage.Body, to address: Address, context: ConditionContext, into effects: inout some EffectSink) -> Int {
         let bytes = ConditionMessage(from: actor, at: context.own.record.address, body).bytes(cluster: cluster)
@@ -253,7 +253,7 @@ struct Conditions: Sendable {
     }
 
     func checkInvariants() {
-        precondition(entries.count <= max(1, limits.members), "conditions are within the bound of members")
-        precondition(news.isEmpty || isNewsScheduled, "news of conditions has a time at which it goes on")
+        precondition(entries.count <= max(1, limits.members), "the number of health reports exceeds the member limit")
+        precondition(news.isEmpty || isNewsScheduled, "queued health updates must have a timer")
     }
 }

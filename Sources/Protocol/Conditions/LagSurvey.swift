@@ -1,11 +1,11 @@
-/// How long the writes of one host or region take to get to a member.
+/// The replication lag from one host or region to a member.
 package struct ArrivalLag: Hashable, Sendable {
     package enum Origin: Hashable, Sendable {
         case host(ActorID)
         case region(String)
     }
 
-    /// Origins that a member tells at most.
+    /// The maximum number of origins that a member reports.
     package static let limit = 128
 
     package var origin: Origin
@@ -19,24 +19,24 @@ package struct ArrivalLag: Hashable, Sendable {
     }
 }
 
-/// The lags of other members. They change all the time and grow with the square of the cluster, so they are asked for while somebody
-/// looks, and never spread.
+/// Collects the replication lag of other members on demand. Lags change constantly and their number grows with the square of the cluster's
+/// size, so they are requested only while an operator is viewing them, and are never gossiped.
 struct LagSurvey: Sendable {
-    /// So many members are asked at a time, and then none for so long.
+    /// At most this many members are asked in one round, and rounds are at least `pause` apart.
     static let askedLimit = 50
     static let pause = Duration.seconds(5)
-    /// How long an answer is kept, and a question remembered.
+    /// How long responses and requests are kept.
     static let lifetime = Duration.seconds(120)
 
-    /// What this node answers.
+    /// This node's own lags, which it sends in response.
     var own: [ArrivalLag] = []
     private var asked = SortedDictionary<ActorID, Instant>()
     private(set) var answers = SortedDictionary<ActorID, (lags: [ArrivalLag], at: Instant)>()
-    /// Those of the last round that have not answered.
+    /// The members of the last round that have not responded.
     private(set) var awaited: [ActorID] = []
     private(set) var lastRound: Instant?
 
-    /// Whom to ask now: of each region in turn whoever was asked longest ago.
+    /// Chooses the members to ask: from each region in turn, the one that was asked longest ago.
     mutating func choose(now: Instant, context: ConditionContext) -> [MemberRecord] {
         guard lastRound.map({ now - $0 >= Self.pause }) ?? true else { return [] }
         var regions = SortedDictionary<UInt64, [(asked: Int64, record: MemberRecord)]>()
@@ -92,7 +92,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Origins of a later build are left out.
+    /// Skips origin kinds from newer releases.
     mutating func readLags() throws(MalformedInput) -> [ArrivalLag] {
         var lags: [ArrivalLag] = []
         for _ in 0..<(try readCount(limit: ArrivalLag.limit, of: "lags")) {

@@ -1,11 +1,12 @@
-/// How a member says that it is. Unlike its attributes this changes while it runs: `docs/reference/wire-format.md`, "Conditions".
+/// The health that a node reports to the cluster: its replication state, free disk space and current problems. Unlike its attributes, it
+/// changes while the node runs (`docs/reference/wire-format.md`).
 package struct MemberCondition: Hashable, Sendable {
-    /// Something that an operator should look at.
+    /// A problem that needs an operator's attention.
     package struct Problem: Hashable, Sendable {
-        /// One word. Later builds may know more of them.
+        /// A one-word identifier. Newer releases may add kinds.
         package var kind: String
         package var text: String
-        /// Milliseconds since 1970; 0 where nobody knows.
+        /// When the problem began, in milliseconds since 1970; 0 if unknown.
         package var since: UInt64
 
         package init(kind: String, text: String, since: UInt64 = 0) {
@@ -15,19 +16,19 @@ package struct MemberCondition: Hashable, Sendable {
         }
     }
 
-    /// Bytes that are written of one. Problems that do not fit are left out.
+    /// The maximum encoded size of a report. Problems that do not fit are omitted.
     static let byteLimit = 1_024
     static let problemLimit = 16
-    /// Bytes of a problem's text, and of any other.
+    /// The maximum size of a problem's text, and of any other string.
     static let textBytes = 320
     static let nameBytes = 64
 
     package var build = ""
     package var hasCaughtUp = true
     package var missingVersions: UInt64 = 0
-    /// Told to the millisecond.
+    /// Sent with millisecond precision.
     package var behind = Duration.zero
-    /// Told to the microsecond.
+    /// Sent with microsecond precision.
     package var lag99: Duration?
     package var freeBytes: UInt64?
     package var problems: [Problem] = []
@@ -40,13 +41,13 @@ package struct MemberCondition: Hashable, Sendable {
 extension MemberCondition {
     enum Change: Comparable {
         case none
-        /// Figures have drifted.
+        /// Only numbers have drifted.
         case slight
-        /// Somebody may have to act on it.
+        /// An operator may have to act on the change.
         case grave
     }
 
-    /// Always against what was told last, so that a figure which wavers at a threshold is not told again and again.
+    /// Always compares with the last published report, so that a value that hovers around a threshold is not published again and again.
     func change(since told: MemberCondition) -> Change {
         func differs(_ left: UInt64?, _ right: UInt64?, percent: UInt64, least: UInt64 = 0) -> Bool {
             let (low, high) = (min(left ?? 0, right ?? 0), max(left ?? 0, right ?? 0))
@@ -66,7 +67,7 @@ extension MemberCondition {
         return hasDrifted ? .slight : .none
     }
 
-    /// The same but for its figures.
+    /// True if two problems differ only in their numbers.
     private static func isAlike(_ left: Problem, _ right: Problem) -> Bool {
         func words(_ text: String) -> [UInt8] { text.utf8.filter { !(UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } }
         return left.kind == right.kind && (left.text == right.text || words(left.text) == words(right.text))
@@ -101,7 +102,7 @@ extension MemberCondition {
         }
     }
 
-    /// The first of each kind go first: many of one kind must not hide another.
+    /// The first problem of each kind comes first, so that many of one kind cannot hide another.
     private var problemsByRank: [Problem] {
         var (first, rest): ([Problem], [Problem]) = ([], [])
         for problem in problems {
@@ -122,14 +123,14 @@ extension MemberCondition {
         for _ in 0..<(try fields.readCount(limit: Self.problemLimit, of: "problems")) {
             var record = try fields.readRecord()
             let (kind, text) = (try record.readPlain(limit: Self.nameBytes), try record.readPlain(limit: Self.textBytes))
-            // The last millisecond that a timestamp can show.
+            // Clamp to the last millisecond that a timestamp can represent.
             problems.append(Problem(kind: kind, text: text, since: min(try record.readVarint(), UInt64(UInt32.max) * 1_000)))
         }
     }
 }
 
 extension Duration {
-    /// 0 for less.
+    /// 0 for negative durations.
     var wholeMicroseconds: UInt64 { UInt64(clamping: nanoseconds / 1_000) }
 }
 
@@ -138,19 +139,19 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// A text that a terminal may be shown, whatever the bytes.
+    /// Reads any bytes as text that is safe to print on a terminal.
     mutating func readPlain(limit: Int) throws(MalformedInput) -> String {
         plainText(String(decoding: try readBytes().prefix(limit + 4), as: UTF8.self), limit: limit)
     }
 
-    /// At most 2^53, with which every reader can reckon.
+    /// Reads a number, clamped to 2^53 so that every JSON reader can represent it.
     mutating func readFigure() throws(MalformedInput) -> UInt64 { min(try readVarint(), 1 << 53) }
 
-    /// At most 34 years.
+    /// Reads a duration, clamped to about 34 years.
     mutating func readMilliseconds() throws(MalformedInput) -> Duration { .milliseconds(Int64(min(try readVarint(), 1 << 40))) }
 }
 
-/// At most `limit` bytes, with a space for whatever moves the cursor, turns the direction of writing or cannot be seen.
+/// Truncates text to `limit` bytes, and replaces control, bidirectional and invisible characters with spaces.
 func plainText(_ text: String, limit: Int) -> String {
     if text.utf8.count <= limit, text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) { return text }
     let mark = text.utf8.count > limit ? "..." : ""

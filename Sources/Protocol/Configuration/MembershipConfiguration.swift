@@ -1,64 +1,64 @@
-/// How eagerly a node looks after its member list.
+/// The timing and fan-out of the SWIM membership protocol.
 ///
-/// The defaults suit clusters of 3 to some thousand nodes on any mix of links: what depends on the links is measured,
-/// what depends on the size is derived. A crash is declared by the whole cluster after about 4 to 6 s: 1 s until
-/// somebody probes the crashed node, 1 s until that probe has failed, 2.5 to 5 s of suspicion, and the spreading of the news.
-/// Values that make no sense (a period of zero, a cap below its floor) are raised to the nearest that does.
+/// The defaults suit clusters of three to a few thousand nodes on any mix of links, because link-dependent values are measured and
+/// size-dependent values are derived. The whole cluster declares a crashed node down after about 4 to 6 s: 1 s until a member probes it, 1
+/// s until the probe fails, 2.5 to 5 s of suspicion, and the time for gossip. Invalid values, such as a zero period or a cap below its
+/// floor, are raised to the nearest valid one.
 public struct MembershipConfiguration: Hashable, Sendable {
-    /// Every member probes one other member in each period. Longer while the node's own health is in doubt.
+    /// Every member probes one other member in each period. The local health multiplier lengthens it.
     public var probePeriod: Duration = .seconds(1)
-    /// The shortest and the longest wait for a direct answer before other members are asked to probe. Between
-    /// them the wait follows the member's measured round-trip times; the cap holds until there is a measurement.
+    /// The bounds of the direct probe timeout, after which other members are asked to probe. Between them the timeout follows the member's
+    /// measured round-trip times. The cap applies until there is a measurement.
     public var probeTimeoutFloor: Duration = .milliseconds(100)
     public var probeTimeoutCap: Duration = .milliseconds(500)
-    /// Members that are asked to probe a member that did not answer (SWIM's k).
+    /// The number of members that are asked for an indirect probe (SWIM's k).
     public var indirectProbes = 3
-    /// The worst value of the node's doubt in its own health (Lifeguard's S). Periods and waits grow by this factor plus one.
+    /// The maximum of the local health multiplier (Lifeguard's S). Periods and timeouts are multiplied by the multiplier plus one.
     public var healthCap = 8
 
-    /// How long a member is suspected before it is declared down, once enough members have confirmed the
-    /// suspicion. Grows by a 56th each time that the cluster doubles above 127 members; by a seventh while much news is pending.
+    /// The timeout of a fully confirmed suspicion. Above 127 members it grows by a 56th each time the cluster doubles, or by a seventh
+    /// during a gossip backlog.
     public var suspicionFloor: Duration = .milliseconds(2_500)
-    /// The same while nobody has confirmed it. Grows by a seventh each time that the cluster doubles above 127 members.
+    /// The timeout of an unconfirmed suspicion. Above 127 members it grows by a seventh each time the cluster doubles.
     public var suspicionCap: Duration = .seconds(5)
     /// Independent confirmations that shorten a suspicion to its floor (Lifeguard's K), at most 3.
     public var confirmations = 3
-    /// A timer that fires later than this past its deadline shows that the whole process stood still. Then silence is no
-    /// evidence against others.
+    /// A timer that fires more than this late shows that the process was stalled. Missing acknowledgements are then not held against other
+    /// members.
     public var stallTolerance: Duration = .seconds(1)
 
     /// Each update is sent this many times the base-2 logarithm of the cluster's size (SWIM's lambda).
     public var transmissionFactor = 3
-    /// While updates are pending, this often they go to this many random members, besides riding on probes.
+    /// While updates are pending, they are sent at this interval to this many random members, in addition to being piggybacked on probes.
     public var gossipPeriod: Duration = .milliseconds(200)
     public var gossipFanout = 3
 
-    /// How often the member list is compared with that of one random member; varied by a fifth either way. Six times as
-    /// often while lists are found to differ.
+    /// How often the member list is compared with a random peer's, with 20 % jitter. Comparisons are six times as frequent while lists
+    /// differ.
     public var exchangePeriod: Duration = .seconds(30)
-    /// The bounds between which the time until the next announcement to one member that is down, and to one
-    /// bootstrap address, is drawn. This is how the two sides of a healed partition find each other.
+    /// The bounds of the random interval between announcements to one down member and one bootstrap address. Announcements let the two
+    /// sides of a healed partition find each other.
     public var announceFloor: Duration = .seconds(5)
     public var announceCap: Duration = .seconds(10)
-    /// A node that has found nobody yet announces itself again after this long, doubling up to the cap, varied by a half.
+    /// A node that has found no peer retries after the floor, doubling up to the cap, with 50 % jitter.
     public var joinRetryFloor: Duration = .milliseconds(500)
     public var joinRetryCap: Duration = .seconds(30)
-    /// Addresses that a joining node announces itself to at a time.
+    /// The number of addresses that a joining node announces itself to at a time.
     public var joinFanout = 3
 
-    /// How long members are remembered after they went down, so that a healed partition finds them.
+    /// How long down members are tracked, so that they are found again when a partition heals.
     public var forgetDownAfter: Duration = .seconds(48 * 3_600)
-    /// How long members are remembered after they left, so that late gossip does not bring them back.
+    /// How long members that left are tracked, so that late gossip does not bring them back.
     public var forgetLeftAfter: Duration = .seconds(3_600)
-    /// Bytes at which a member list is cut into several messages.
+    /// The size at which a member list is split into several messages.
     public var listMessageBytes = 64 * 1_024
 
-    /// Set by tests of the simulator alone.
+    /// Set only by the simulator's tests.
     package var mutants: MembershipMutants = []
 
     public init() {}
 
-    /// The configuration with every value raised to the nearest that the machine can work with.
+    /// The configuration with every invalid value replaced by the nearest valid one.
     var sane: MembershipConfiguration {
         var result = self
         let shortest = Duration.milliseconds(1)

@@ -1,5 +1,5 @@
-/// Mistakes that the simulator's tests ask SWIM to make, to show that their checkers find them. `package`: nothing outside of this
-/// package can set one, and the agent does not.
+/// Deliberate bugs in SWIM, which the simulator's tests enable to verify that its checks catch them. The type is `package`, so code outside
+/// this package cannot enable one, and the agent never does.
 package struct MembershipMutants: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 

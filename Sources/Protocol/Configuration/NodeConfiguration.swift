@@ -1,15 +1,15 @@
-/// What a node is told about itself before it starts.
+/// The identity and settings with which a node starts.
 public struct NodeConfiguration: Hashable, Sendable {
     public var actor: ActorID
     /// The address that other nodes reach this one at.
     public var address: Address
-    /// Counts the starts of this node; the store hands out a higher one each time it is opened.
+    /// Counts this node's starts. The store returns a higher value each time it is opened.
     public var generation: UInt64
-    /// What the node says about itself: its host, its region.
+    /// What the node advertises, such as its host name and region.
     public var attributes = MemberAttributes()
     /// Nodes of different clusters ignore each other.
     public var cluster: UInt16
-    /// Where to look for the cluster. May be replaced by `Event.bootstrapResolved`.
+    /// The addresses to join through. `Event.bootstrapResolved` replaces them.
     public var bootstrap: [Address]
     public var membership: MembershipConfiguration
     public var broadcast: BroadcastConfiguration
@@ -17,15 +17,15 @@ public struct NodeConfiguration: Hashable, Sendable {
     public var limits: Limits
     /// Seeds every random decision of the node.
     public var seed: UInt64
-    /// Apply operations that the store may have in hand at the same time; what arrives meanwhile makes the next batch.
+    /// The maximum number of concurrent apply operations. Chunks that arrive in the meantime form the next batch.
     public var applyOperations = 1
-    /// How long after a change of the members they are persisted; further changes meanwhile ride along.
+    /// The delay between a membership change and persisting the members. Further changes in that time are included.
     public var memberSaveDelay: Duration = .seconds(5)
-    /// How often the persisted members are compared with the present ones.
+    /// How often the persisted members are compared with the current ones.
     public var maintenanceInterval: Duration = .seconds(30)
-    /// Set by the simulator alone.
+    /// Set only by the simulator.
     package var chaos = ChaosConfiguration()
-    /// The mistake of a mutant: versions are confirmed before they are there.
+    /// A deliberate bug for the simulator's tests: versions are confirmed before they are stored.
     package var confirmsEarly = false
 
     public init(

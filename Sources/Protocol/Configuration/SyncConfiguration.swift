@@ -1,50 +1,50 @@
-/// How nodes compare what they know and fetch what they lack.
+/// The timing and limits of sync, the anti-entropy protocol.
 public struct SyncConfiguration: Hashable, Sendable {
-    /// How the sessions that a node opens find the actors in which two ledgers differ.
+    /// How a client session finds the actors in which two ledgers differ.
     public enum Comparison: UInt8, Hashable, Sendable, CaseIterable {
-        /// By a sketch whose size follows the difference, with members that can; by buckets with the others.
+        /// Use a sketch whose size follows the difference if the server supports that, and buckets otherwise.
         case sketches
-        /// The baseline: by the digests of up to 256 buckets, and the state of all actors in those that differ.
+        /// The baseline: send the digests of up to 256 buckets, and receive the state of all actors in those that differ.
         case buckets
     }
 
-    /// Whatever it is, a node serves sessions of both kinds.
+    /// A node serves both kinds of session, whatever this setting is.
     public var comparison: Comparison = .sketches
-    /// The pause between rounds while peers are known to have something else than we do.
+    /// The interval between rounds while peers are known to differ.
     public var minimumInterval: Duration = .seconds(1)
-    /// The pause that it grows to, doubling, while digests agree or rounds bring nothing.
+    /// The interval doubles up to this limit while digests agree or rounds achieve nothing.
     public var maximumInterval: Duration = .seconds(12)
-    /// Every pause is stretched by a random part of up to this many hundredths.
+    /// Every interval is lengthened at random by up to this percentage.
     public var jitterPercent = 25
-    /// How long a peer's digest must have differed before a session is worth it: broadcast usually is faster.
+    /// How long a peer's digest must have differed before a session is opened. Broadcast usually closes the difference sooner.
     public var settleTime: Duration = .milliseconds(500)
-    /// How long a session that needs no more than one range of versions waits before it asks: under constant writes a peer
-    /// is always a little ahead of us, and nearly all of that is on its way already.
+    /// How long a session that lacks at most `rangeVersions` versions waits before requesting them. Under constant writes a peer is always
+    /// slightly ahead, and broadcast is about to deliver nearly all of the difference.
     public var graceTime: Duration = .milliseconds(250)
-    /// A session in which nothing arrives for so long is dropped.
+    /// A session that receives nothing for this long is reset.
     public var sessionTimeout: Duration = .seconds(10)
-    /// A session that a node runs itself ends after this long, so that a slow server does not keep its place for ever.
+    /// A client session ends after this long, so that a slow server cannot occupy it forever.
     public var sessionLimit: Duration = .seconds(60)
-    /// What a server that is full tells the client to wait.
+    /// How long a busy server asks the client to wait.
     public var retryAfter: Duration = .seconds(2)
-    /// No further request while more chunks than this wait for the store.
+    /// No further request is sent while the apply queue has more chunks than this.
     public var resumeBelowChunks = 1_024
-    /// Versions of one actor that one range of a request spans at most, so that no actor holds up the others.
+    /// The maximum number of versions in one requested range, so that one actor cannot delay the others.
     public var rangeVersions: UInt64 = 64
-    /// From the beginning of one comparison of all rows with those of peers to that of the next; zero: never.
+    /// The interval between the starts of audit passes, which compare all rows with peers. Zero disables them.
     public var auditInterval: Duration = .seconds(600)
-    /// Bytes at which a peer's state is cut into frames.
+    /// The size at which a state is split into frames.
     public var stateFrameBytes = 64 * 1_024
-    /// Bytes of versions that a session must have brought, and must have before it, for a copy of the database to be thought of
-    /// (`docs/internals/snapshot-transfer.md`). Zero: this node neither takes nor gives copies. Counts only in the engines of this package.
+    /// A snapshot transfer is considered only if a session has fetched this many bytes of versions and at least as many remain
+    /// (`docs/internals/snapshot-transfer.md`). Zero disables sending and receiving snapshots. Only this package's engines support them.
     public var copyBytes = 8 * 1_024 * 1_024
 
     public init() {}
 
-    /// The configuration with every value raised to the nearest that the machine can work with.
+    /// The configuration with every invalid value replaced by the nearest valid one.
     var sane: SyncConfiguration {
         var result = self
-        // Rounds without a pause would never let time pass.
+        // With a zero interval, rounds would repeat without time advancing.
         result.minimumInterval = max(minimumInterval, .milliseconds(10))
         result.maximumInterval = max(maximumInterval, result.minimumInterval)
         result.jitterPercent = min(max(jitterPercent, 0), 100)

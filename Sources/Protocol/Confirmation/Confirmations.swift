@@ -1,21 +1,21 @@
-/// Finds out which members have a version of this node on their disks, and tells others the same of theirs.
+/// Finds out which members have stored one of this node's versions, and answers the same question for other nodes.
 ///
-/// The question goes to the nearest members first, and to all after a pause. Who lacks the version remembers the question and answers
-/// once its store has it. Both are records of broadcast messages, so the answer to a question that was sent with the change itself comes
-/// after one round trip. Who does not answer may be one that this node does not hear: others are asked to put the question to it
-/// (`Errands`).
+/// The question goes to the nearest members first, and to all after a pause. A member that lacks the version keeps the question and answers
+/// once its store has it. Questions and answers are records of broadcast messages, so a question sent together with the change is answered
+/// after one round trip. A silent member may be unreachable from this node only, so other members are asked to forward the question
+/// (`IndirectQuestions`).
 struct Confirmations: Sendable {
     enum Bounds {
-        /// Versions of this node that somebody waits for. One more is answered at once, with nobody.
+        /// The maximum number of concurrent requests. A further one completes immediately, without confirmations.
         static let waits = 4_096
-        /// Questions of others that wait for their version. One more is dropped; it is asked again.
+        /// The maximum number of peers' questions that wait for their version. A further one is dropped, and its sender repeats it.
         static let questions = 4_096
-        /// A question that nobody repeats for so long is forgotten.
+        /// A question that is not repeated for this long may be dropped.
         static let questionAge: Duration = .seconds(60)
-        /// Before a question is repeated for the first time; each further pause is twice as long, up to the last.
+        /// The delay before a question is first repeated. It doubles up to `longestPause`.
         static let firstPause: Duration = .seconds(1)
         static let longestPause: Duration = .seconds(8)
-        /// Members that are asked at first, at least.
+        /// The minimum number of members that are asked at first.
         static let firstAsked = 8
     }
 
@@ -29,9 +29,9 @@ struct Confirmations: Sendable {
     private struct Wait: Sendable {
         let request: ConfirmationRequest
         let deadline: Instant
-        /// The nearest first.
+        /// Nearest first.
         var peers: [Peer]
-        /// How many of them have been asked.
+        /// How many of `peers` have been asked.
         var asked = 0
         var holders: [ActorID] = []
         var pause = Bounds.firstPause
@@ -56,9 +56,9 @@ struct Confirmations: Sendable {
     private var waits: [Wait] = []
     private var questions: [Question] = []
     private var errands = Errands()
-    /// When the outstanding timer fires; nil when there is none.
+    /// When the pending timer fires; nil if not set.
     private var timerAt: Instant?
-    /// What was known when `questions` were last looked at.
+    /// The ledger's fingerprint when `questions` were last checked.
     private var seen = Fingerprint.zero
 
     init(configuration: NodeConfiguration) { self.configuration = configuration }
@@ -66,8 +66,8 @@ struct Confirmations: Sendable {
     // MARK: Asking
 
     /// - Parameters:
-    ///   - members: all that are remembered.
-    ///   - unheard: members of an earlier run that have not been heard of in this one.
+    ///   - members: all tracked members.
+    ///   - unheard: the members of an earlier run that have not been seen in this one.
     mutating func begin(
         _ request: ConfirmationRequest, among members: [Member], unheard: [MemberRecord] = [], now: Instant,
         into effects: inout some EffectSink
@@ -80,7 +80,7 @@ struct Confirmations: Sendable {
             .sorted { ($0.roundTrip ?? .seconds(1_000), $0.record.actor) < ($1.roundTrip ?? .seconds(1_000), $1.record.actor) }
             .map { Peer(member: $0.record) }
         if peers.isEmpty, request.wanted == .all {
-            // All that are heard are none, and that is not what was asked for: those count that there should be.
+            // With no present peers, "all" would succeed trivially, which the caller does not want. The expected members count instead.
             peers = others.filter { $0.state == .down }.map { Peer(member: $0.record, state: .gone) }
             if !request.isRegional { peers += unheard.map { Peer(member: $0) } }
         }
@@ -112,7 +112,7 @@ struct Confirmations: Sendable {
         }
     }
 
-    /// Somebody does not hear a member that this node may hear. The answer comes here, and is passed on.
+    /// Forwards a peer's question to a member that the peer cannot reach. The answer comes back here and is forwarded to the peer.
     mutating func sent(_ list: VersionList, to member: MemberRecord?, into effects: inout some EffectSink) {
         guard let member, member.actor != configuration.actor else { return }
         var writer = envelope.writer(capacity: 48)
@@ -120,7 +120,7 @@ struct Confirmations: Sendable {
         effects.send(writer.bytes, to: member.address, as: .broadcast)
     }
 
-    /// A member has come up: whoever waits for others may have its answer from this one.
+    /// Asks a member that has come up about the versions that are awaiting confirmation.
     mutating func joined(_ member: MemberRecord, into effects: inout some EffectSink) {
         guard !waits.isEmpty, member.actor != configuration.actor else { return }
         var versions: [UInt64] = []
@@ -136,7 +136,7 @@ struct Confirmations: Sendable {
             versions.append(waits[index].request.version)
         }
         guard !versions.isEmpty else { return }
-        // The others are asked for when their questions are repeated.
+        // Versions beyond the list limit are asked about when their questions are repeated.
         let question = VersionList(
             address: configuration.address, actor: configuration.actor, versions: Array(versions.suffix(VersionList.readLimit)))
         var writer = envelope.writer(capacity: 48)
@@ -144,12 +144,13 @@ struct Confirmations: Sendable {
         effects.send(writer.bytes, to: member.address, as: .broadcast)
     }
 
-    /// A member has versions of this node, or of one that it does not hear.
+    /// Handles a member's confirmation of this node's versions, or of those of a peer for which this node forwarded the question.
     ///
-    /// - Parameter asker: the member whose versions they are, where it is present.
+    /// - Parameter asker: the member that wrote the versions, if it is present.
     mutating func confirmed(_ list: VersionList, by actor: ActorID, asker: MemberRecord? = nil, into effects: inout some EffectSink) {
         guard list.actor == configuration.actor else {
-            // Only what this node has asked itself. Members may tell one address, and would pass an answer on to themselves for ever.
+            // Forward only answers to questions that this node sent. Two members may advertise the same address, and would otherwise
+            // forward an answer to themselves forever.
             guard let asker, list.address == configuration.address, asker.address != configuration.address else { return }
             var writer = envelope.writer(capacity: 64)
             writer.write(.confirmation, by: actor, list)
@@ -165,7 +166,7 @@ struct Confirmations: Sendable {
         }
     }
 
-    /// A member is down or has left: nobody waits for its answer.
+    /// Stops waiting for a member that is down or has left.
     mutating func departed(_ actor: ActorID, into effects: inout some EffectSink) {
         for index in waits.indices.reversed() {
             guard let peer = waits[index].peers.firstIndex(where: { $0.member.actor == actor && $0.state == .silent }) else { continue }
@@ -180,7 +181,7 @@ struct Confirmations: Sendable {
 
     private func tell(_ wait: Wait, into effects: inout some EffectSink) {
         var missing = wait.peers.filter { $0.state != .confirmed }
-        // Who was not needed is not missing.
+        // Members whose confirmation was not needed are not reported as missing.
         if case .atLeast(let count) = wait.request.wanted, wait.holders.count >= count { missing = [] }
         let confirmation = ConfirmedVersion(version: wait.request.version, holders: wait.holders, missing: missing.map(\.member.actor))
         effects.notify(.confirmed(wait.request.number, confirmation))
@@ -226,7 +227,7 @@ struct Confirmations: Sendable {
         seen = ledger.fingerprint
     }
 
-    /// Answers the questions whose versions have come since the last call.
+    /// Answers the questions whose versions have been stored since the last call.
     mutating func answer(from ledger: borrowing VersionLedger, into effects: inout some EffectSink) {
         guard !questions.isEmpty, seen != ledger.fingerprint else { return }
         seen = ledger.fingerprint
@@ -251,7 +252,7 @@ struct Confirmations: Sendable {
     private var envelope: Envelope { Envelope(cluster: configuration.cluster, kind: .broadcast) }
 
     func checkInvariants() {
-        precondition(waits.count <= Bounds.waits && questions.count <= Bounds.questions, "confirmations are within their bounds")
-        precondition(waits.isEmpty || timerAt != nil, "versions that are waited for have a timer")
+        precondition(waits.count <= Bounds.waits && questions.count <= Bounds.questions, "the number of confirmation requests or questions exceeds its limit")
+        precondition(waits.isEmpty || timerAt != nil, "pending confirmation requests must have a timer")
     }
 }

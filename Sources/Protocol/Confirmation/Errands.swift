@@ -1,24 +1,24 @@
-/// Whom others are to ask, because this node does not hear it, and which others.
+/// Chooses which silent members to ask for a confirmation indirectly, and through which other members.
 struct Errands: Sendable {
     struct Errand: Hashable, Sendable {
         var asked: ActorID
-        /// Who puts the question.
+        /// The member that forwards the question.
         var messenger: Address
     }
 
-    /// Members that are asked by way of others for one version at a time.
+    /// The maximum number of members that are asked indirectly for one version at a time.
     static let askedLimit = 32
-    /// Messengers for each of them: one may not hear it either, or be of a build that runs no errands.
+    /// The number of forwarders per member. One may not reach the member either, or may run a release that does not forward questions.
     static let messengers = 2
-    /// Members that are remembered as not heard.
+    /// The maximum size of `muted`.
     static let mutedLimit = 64
 
-    /// Members whose last answer came by way of others. They are asked so at once the next time.
+    /// The members whose last answer arrived indirectly. The next time they are asked indirectly from the start.
     private var muted: [ActorID] = []
-    /// Whose turn it is to run an errand.
+    /// The round-robin position among the forwarders.
     private var turn = 0
 
-    /// A member has answered.
+    /// Records an answer from a member.
     mutating func heard(_ actor: ActorID, isDirect: Bool) {
         guard isDirect == muted.contains(actor) else { return }
         if isDirect { return muted.removeAll { $0 == actor } }
@@ -26,16 +26,16 @@ struct Errands: Sendable {
         muted.append(actor)
     }
 
-    /// The errands for those that have not answered.
+    /// The indirect questions for the members that have not answered.
     ///
     /// - Parameters:
-    ///   - peers: all that were asked.
+    ///   - peers: all members that were asked.
     ///   - isRepeated: they have had time to answer.
     mutating func next(for peers: ArraySlice<Confirmations.Peer>, isRepeated: Bool) -> [Errand] {
         guard isRepeated || !muted.isEmpty else { return [] }
         let asked = peers.filter { $0.state == .silent && (isRepeated || muted.contains($0.member.actor)) }.prefix(Self.askedLimit)
         guard !asked.isEmpty else { return [] }
-        // Who has answered is there.
+        // Prefer members that have answered, because they are known to be reachable.
         var able = peers.filter { $0.state == .confirmed }
         if able.isEmpty { able = peers.filter { $0.state == .silent && !muted.contains($0.member.actor) } }
         var errands: [Errand] = []

@@ -1,13 +1,13 @@
-/// Tells a node whose address is another one's, where it is: nobody reaches it at the address that it tells
+/// Tells a node that the address it advertises belongs to another member, so that no peer can reach it there
 /// (`docs/reference/wire-format.md`).
 ///
-/// A kind of message beside those of `MessageKind`, because programs switch over these. Earlier builds skip it.
+/// Its message kind is not a case of `MessageKind`, which is frozen. Older releases skip it.
 struct AddressNotice: Hashable, Sendable {
     static let kind: UInt8 = 4
 
-    /// What the receiver tells others.
+    /// The address that the receiver advertises.
     var address: Address
-    /// Who answers there.
+    /// The member that has that address.
     var holder: ActorID
 
     init(address: Address, holder: ActorID) {
@@ -15,7 +15,7 @@ struct AddressNotice: Hashable, Sendable {
         self.holder = holder
     }
 
-    /// - Parameter reader: behind the envelope.
+    /// - Parameter reader: positioned after the envelope.
     init(from reader: ByteReader) throws(MalformedInput) {
         var reader = reader
         var fields = try reader.readRecord()
@@ -23,14 +23,14 @@ struct AddressNotice: Hashable, Sendable {
         holder = try fields.readActor()
     }
 
-    /// Begins a datagram. Without content it says no more than that the receiver was heard.
+    /// Starts a notice datagram. An empty notice says only that the receiver's packet arrived.
     static func writer(cluster: UInt16) -> ByteWriter {
         var writer = Envelope(cluster: cluster, kind: .membership).writer(capacity: 40)
         writer.replace(at: Envelope.overhead - 1, with: kind)
         return writer
     }
 
-    /// A datagram.
+    /// Encodes the notice as a datagram.
     func bytes(cluster: UInt16) -> [UInt8] {
         var writer = Self.writer(cluster: cluster)
         writer.writeRecord { fields in

@@ -1,19 +1,19 @@
-/// Asks which other members have a version of this node on their disks. `Notice.confirmed` answers.
+/// Asks the node to wait until other members have stored one of its versions. The result is `Notice.confirmed`.
 public struct ConfirmationRequest: Hashable, Sendable {
-    /// How many have to have it before the answer comes.
+    /// How many members must confirm.
     public enum Wanted: Hashable, Sendable {
         case atLeast(Int)
-        /// Every member that is alive or suspected when it is asked, and stays so.
+        /// Every member that is alive or suspect at the time of the request and does not depart.
         case all
     }
 
-    /// Chosen by the engine, and repeated in the answer.
+    /// Chosen by the engine, and repeated in the result.
     public var number: UInt64
     public var version: UInt64
     public var wanted: Wanted
     /// Only members of this node's own region count.
     public var isRegional: Bool
-    /// The answer comes after this time at the latest, whoever has the version then.
+    /// The timeout. After it, the result lists the members that have confirmed so far.
     public var patience: Duration
 
     public init(number: UInt64, version: UInt64, wanted: Wanted, isRegional: Bool = false, patience: Duration) {
@@ -25,12 +25,12 @@ public struct ConfirmationRequest: Hashable, Sendable {
     }
 }
 
-/// Who has a version on their disks.
+/// The result of a `ConfirmationRequest`: which members have stored a version.
 public struct ConfirmedVersion: Hashable, Sendable {
     public var version: UInt64
-    /// Members that said so, in the order in which they did.
+    /// The members that confirmed, in the order in which they did.
     public var holders: [ActorID]
-    /// Members that have not said so although their word was wanted: late, gone, or of a build that does not know the question.
+    /// The members whose confirmation was needed but did not arrive. They are late, departed, or run a release without confirmations.
     public var missing: [ActorID]
 
     public init(version: UInt64, holders: [ActorID], missing: [ActorID]) {

@@ -1,16 +1,16 @@
-/// What stands before everything that crosses the network: wire version, cluster, kind. Four bytes.
+/// The four-byte header of everything that crosses the network: wire version, cluster ID and message kind.
 ///
-/// A datagram and a message carry one envelope and one body. A session carries one envelope at the start of each
-/// direction, then frames. `docs/reference/wire-format.md` has the rules; membership's machine never sees an envelope.
+/// A datagram or message has one envelope and one body. A session has one envelope at the start of each direction, followed by frames.
+/// `docs/reference/wire-format.md` has the rules. `Membership` never sees an envelope; the node strips it.
 public struct Envelope: Hashable, Sendable {
     /// The only wire version that this build writes and reads. It changes when a reader of the old format could
     /// misread the new one; new fields and kinds do not change it.
     public static let wireVersion: UInt8 = 1
-    /// Bytes that an envelope takes: version, cluster (little endian), kind.
+    /// The size of an envelope: version, cluster (little endian) and kind.
     public static let overhead = 4
 
     public var cluster: UInt16
-    /// The kind as it came. `MessageKind(rawValue:)` is nil for kinds of later builds: skipped and counted.
+    /// The kind as received. `MessageKind(rawValue:)` is nil for kinds of newer releases, which are counted and skipped.
     public var kind: UInt8
 
     public init(cluster: UInt16, kind: MessageKind) {
@@ -23,7 +23,7 @@ public struct Envelope: Hashable, Sendable {
         kind = rawKind
     }
 
-    /// A writer that holds the envelope already: the body is appended in place, without a copy.
+    /// Returns a writer that already holds the envelope, so that the body is appended without a copy.
     public func writer(capacity: Int = 0) -> ByteWriter {
         var writer = ByteWriter(capacity: Envelope.overhead + capacity)
         writer.write(Envelope.wireVersion)
@@ -39,23 +39,23 @@ public struct Envelope: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Whether a message that a node wants sent is one of broadcast.
+    /// True if an outgoing message belongs to the broadcast protocol.
     package static func isBroadcast(_ message: [UInt8]) -> Bool {
         message.count >= overhead && message[overhead - 1] == MessageKind.broadcast.rawValue
     }
 
-    /// Reads an envelope; `reader` then stands at the body. Throws when bytes are missing or the wire version is not ours.
+    /// Reads an envelope and leaves `reader` at the body. Throws if the input is truncated or has another wire version.
     public static func read(from reader: inout ByteReader) throws(MalformedInput) -> Envelope {
         let version = try reader.readByte()
         guard version == wireVersion else {
-            throw MalformedInput("wire version \(version): this build speaks version \(wireVersion) only")
+            throw MalformedInput("unsupported wire version \(version): this build supports only version \(wireVersion)")
         }
         let cluster = try reader.readUInt16()
         return Envelope(cluster: cluster, rawKind: try reader.readByte())
     }
 }
 
-/// Which machine the body behind an envelope is for.
+/// The state machine that the body after an envelope is for.
 public enum MessageKind: UInt8, Hashable, Sendable, CaseIterable {
     case membership = 1
     case broadcast = 2

@@ -1,31 +1,31 @@
-/// The queue of chunks before the store: what is waiting, and what the store has in hand.
+/// The queue of received chunks in front of the store, including the batches that the store is working on.
 ///
-/// A chunk is *pending* from the moment it is taken until the store has answered. Then it is known to the ledger, or it is
-/// nowhere: a chunk that was refused, or whose operation failed, leaves no trace here, so that its next copy is taken again.
+/// A chunk is *pending* from the moment it is accepted until the store responds. After that it is either in the ledger or nowhere: a
+/// refused or failed chunk leaves no trace here, so it is accepted again the next time it arrives.
 struct Intake: Sendable {
     enum Verdict: Hashable, Sendable {
         case taken
-        /// The same chunk is pending already.
+        /// The same chunk is already pending.
         case pending
-        /// A bound was reached; the chunk is dropped.
+        /// A limit was reached, and the chunk is dropped.
         case full(Measurement.Bound)
     }
 
-    /// What one store operation holds.
+    /// The content of one store operation.
     struct Batch: Hashable, Sendable {
         var token: StoreToken
         var chunks: [ChunkID]
         var bytes: Int
-        /// What came for one transaction is not counted among the waiting: it was counted where it was kept.
+        /// The batch is a group for one transaction. Groups do not count against this queue's limits, because `CatchUp` has limited them.
         var isTogether = false
         var empties: [EmptyVersions] = []
     }
 
-    /// Chunks for one transaction.
+    /// Chunks that must be merged in one transaction.
     private struct Group: Sendable {
         var chunks: [Chunk]
         var empties: [EmptyVersions]
-        /// `taken` before them: what was taken earlier goes first.
+        /// The value of `taken` before the group was added. Earlier chunks go first.
         var position: UInt64
     }
 
@@ -33,31 +33,32 @@ struct Intake: Sendable {
     private var waiting = Queue<Chunk>()
     private var groups = Queue<Group>()
     private var pending: Set<ChunkID> = []
-    /// Those of `pending` that came for one transaction.
+    /// The number of pending chunks that belong to groups.
     private(set) var together = 0
-    /// How many chunks the store was ever given.
+    /// The total number of chunks given to the store.
     private var given: UInt64 = 0
-    /// One or very few.
+    /// The batches that the store is working on; usually one.
     private var inHand: [Batch] = []
-    /// Body bytes of everything pending.
+    /// The body bytes of the pending chunks.
     private(set) var bytes = 0
-    /// How many chunks were ever taken, and how many of them the store has answered for. Both only grow, and the queue is in
-    /// order: what was taken before `taken` stood at some number is answered for when `answeredFor` gets there.
+    /// The total number of chunks accepted, and of those that the store has responded to. The queue is FIFO, so once `answeredFor` reaches
+    /// an earlier value of `taken`, all chunks accepted up to then have been processed.
     private(set) var taken: UInt64 = 0
     private(set) var answeredFor: UInt64 = 0
 
     init(limits: Limits) { self.limits = limits }
 
-    /// Chunks that wait or are in the store's hands.
+    /// The number of pending chunks.
     var count: Int { pending.count }
-    /// Operations that the store has not answered.
+    /// The number of operations that the store has not responded to.
     var operations: Int { inHand.count }
     var hasWaiting: Bool { !waiting.isEmpty || !groups.isEmpty }
-    /// Something that came for one transaction waits, or is in the store's hands.
+    /// True if a group is queued or being stored.
     var hasGroups: Bool { !groups.isEmpty || inHand.contains(where: \.isTogether) }
     func contains(_ id: ChunkID) -> Bool { !pending.isEmpty && pending.contains(id) }
 
-    /// Chunks that wait, and the changes in them. A chunk that sync brought may lack some of its range; each takes a byte at least.
+    /// The number of queued chunks, and an estimate of the changes in them. A chunk from sync may lack part of its range, but each change
+    /// takes at least one byte.
     var queued: (chunks: Int, changes: UInt64) {
         var (chunks, changes): (Int, UInt64) = (0, 0)
         func add(_ chunk: Chunk) {
@@ -71,7 +72,7 @@ struct Intake: Sendable {
 
     mutating func offer(_ chunk: Chunk) -> Verdict {
         guard pending.count - together < limits.pendingChunks else { return contains(chunk.id) ? .pending : .full(.pendingChunks) }
-        // A chunk larger than the bound is taken when it is alone, or it would never be.
+        // A chunk larger than the limit is accepted into an empty queue; otherwise it could never be stored.
         guard bytes + chunk.body.count <= limits.pendingBytes || bytes == 0 else {
             return contains(chunk.id) ? .pending : .full(.pendingBytes)
         }
@@ -82,7 +83,7 @@ struct Intake: Sendable {
         return .taken
     }
 
-    /// Takes chunks for one transaction, and versions that are empty with them; those that are pending already are left out.
+    /// Queues chunks and empty versions for one transaction, leaving out chunks that are already pending.
     mutating func offerTogether(_ chunks: [Chunk], _ empties: [EmptyVersions]) {
         let position = taken
         let news = chunks.filter { pending.insert($0.id).inserted }
@@ -92,7 +93,7 @@ struct Intake: Sendable {
         groups.append(Group(chunks: news, empties: empties, position: position))
     }
 
-    /// The next operation for the store, of at most `limit` chunks, or nil when nothing waits.
+    /// The next operation for the store, with at most `limit` chunks; nil if the queue is empty.
     mutating func nextOperation(token: StoreToken, limit: Int = .max) -> StoreOperation? {
         guard hasWaiting else { return nil }
         var limit = max(1, min(limit, limits.applyBatchChunks))
@@ -118,12 +119,13 @@ struct Intake: Sendable {
         return .apply(chunks: chunks, empties: [])
     }
 
-    /// The store has answered, whatever it said: nothing of the batch is pending any more. Nil when the token is not of an apply operation.
+    /// Removes and returns a batch that the store has responded to, whatever the result. Nil if the token is not that of an apply
+    /// operation.
     mutating func answered(_ token: StoreToken) -> Batch? {
         guard let index = inHand.firstIndex(where: { $0.token == token }) else { return nil }
         let batch = inHand.remove(at: index)
         for id in batch.chunks {
-            guard pending.remove(id) != nil else { preconditionFailure("a chunk in the store's hands is pending") }
+            guard pending.remove(id) != nil else { preconditionFailure("a chunk that the store is working on must be pending") }
         }
         bytes -= batch.bytes
         if batch.isTogether { together -= batch.chunks.count }
@@ -134,10 +136,10 @@ struct Intake: Sendable {
     func checkInvariants() {
         let inHandChunks = inHand.reduce(0) { $0 + $1.chunks.count }
         let grouped = groups.reduce(0) { $0 + $1.chunks.count }
-        precondition(pending.count == waiting.count + grouped + inHandChunks, "what is pending waits or is in the store's hands")
-        precondition(pending.count - together <= limits.pendingChunks, "pending chunks are within their bound")
-        precondition(!pending.isEmpty || bytes == 0, "nothing pending has no bytes")
-        precondition(taken - answeredFor == UInt64(pending.count), "every chunk that was taken and not answered for is pending")
-        precondition(bytes >= 0, "pending bytes are counted once")
+        precondition(pending.count == waiting.count + grouped + inHandChunks, "every pending chunk must be queued or in a batch")
+        precondition(pending.count - together <= limits.pendingChunks, "the number of pending chunks exceeds its limit")
+        precondition(!pending.isEmpty || bytes == 0, "an empty queue must have no bytes")
+        precondition(taken - answeredFor == UInt64(pending.count), "every accepted chunk without a response must be pending")
+        precondition(bytes >= 0, "the pending byte count must not be negative")
     }
 }

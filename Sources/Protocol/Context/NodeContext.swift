@@ -1,21 +1,21 @@
-/// What the machines of a node may know of each other, at the moment of an event.
+/// A read-only view of the node's shared state while one event is handled.
 ///
-/// Handed to every call instead of being kept, so that no machine has a copy that can grow stale.
+/// It is passed to every call instead of being stored, so no state machine has a copy that can go stale.
 struct NodeContext {
     /// As a collection: alive and suspected members, this node included, ascending by actor.
     var members: MemberTable
     var ledger: VersionLedger
     var intake: Intake
-    /// By the index that an entry of `members` has for its attributes.
+    /// Indexed by the attributes index of an entry of `members`.
     var traits = [MemberTraits()]
 
-    /// Those of another member; none while its attributes are not known.
+    /// Another member's traits; empty while its attributes are unknown.
     func traits(at place: MemberTable.Place) -> MemberTraits { traits[Int(members[place].attributes)] }
 
-    /// What another member's build can do; nothing while that is not known.
+    /// Another member's features; empty while they are unknown.
     func features(of actor: ActorID) -> MemberFeatures { members.place(of: actor).map { traits(at: $0).features } ?? [] }
 
-    /// True for a chunk that is on disk or on its way there.
+    /// True if the chunk is stored or in the apply queue.
     func isKnown(_ id: ChunkID) -> Bool { ledger.contains(id) || intake.contains(id) }
 
     /// The member of that actor, if it is alive or suspected.

@@ -1,28 +1,28 @@
-/// What taker and giver say in a sync session; `docs/reference/wire-format.md`, "Copies". Only members that say `MemberFeatures.copies` are
-/// asked.
+/// A frame of a snapshot transfer within a sync session (`docs/reference/wire-format.md`). Only members that advertise
+/// `MemberFeatures.snapshots` are asked.
 enum CopyFrame: Hashable, Sendable {
     private enum Kind: UInt8 {
         case ask = 1
         case decline, offer, piece, more
     }
 
-    /// Taker: give a copy, if that is cheaper than these versions.
+    /// Receiver: requests a snapshot, if that is cheaper than these versions.
     case ask(Ask)
-    /// Giver: no; the session goes on with versions. Nil for a reason of a later build.
+    /// Sender: declines, and the session continues with versions. The reason is nil if it comes from a newer release.
     case decline(Reason?)
-    /// Giver: the pieces of this copy follow, from `offset` on.
+    /// Sender: the pieces of this snapshot follow, starting at `offset`.
     case offer(copy: UInt64, offset: UInt64, databaseBytes: UInt64)
-    /// Giver: the next bytes; as many as were asked for, but in the last one.
+    /// Sender: the next piece. All but the last have the requested size.
     case piece([UInt8], isLast: Bool)
-    /// Taker: a piece is written, so another one may come.
+    /// Receiver: a piece has been written, so another may be sent.
     case more
 
     struct Ask: Hashable, Sendable {
-        /// As in `CopyFacts`.
+        /// As in `SnapshotEstimate`.
         var shape: UInt64
         var room: UInt64
         var pieceBytes: Int
-        /// The copy of which the taker has the first `offset` bytes; both 0 when it has none.
+        /// The snapshot of which the receiver already has the first `offset` bytes; both are 0 if it has none.
         var copy: UInt64 = 0
         var offset: UInt64 = 0
         var wants: [ReadRequest.Want]
@@ -34,22 +34,22 @@ enum CopyFrame: Hashable, Sendable {
 
         var text: String {
             switch self {
-            case .busy: "gives copies to others"
-            case .notWorth: "finds versions cheaper"
-            case .unable: "cannot make one at present"
-            case .otherShape: "has other tables or columns"
-            case .noRoom: "has a database for whose copy there is too little room here"
+            case .busy: "is busy sending a snapshot to other nodes"
+            case .notWorth: "estimates that syncing the versions is cheaper"
+            case .unable: "cannot make a snapshot now"
+            case .otherShape: "has different tables or columns"
+            case .noRoom: "has a database that is too large for the free disk space on this node"
             }
         }
     }
 
-    /// Nil for a kind of a later build.
+    /// Returns nil for a kind from a newer release.
     static func read(from reader: inout ByteReader) throws(MalformedInput) -> CopyFrame? {
         switch Kind(rawValue: try reader.readByte()) {
         case .ask:
             let (shape, room) = (try reader.readUInt64(), try reader.readVarint())
-            let pieceBytes = try reader.readCount(limit: CopyLimits.pieceBytes.upperBound, of: "bytes of a piece")
-            guard CopyLimits.pieceBytes.contains(pieceBytes) else { throw MalformedInput("pieces of only \(pieceBytes) bytes") }
+            let pieceBytes = try reader.readCount(limit: CopyLimits.pieceBytes.upperBound, of: "snapshot piece size")
+            guard CopyLimits.pieceBytes.contains(pieceBytes) else { throw MalformedInput("snapshot piece size of \(pieceBytes) bytes is too small") }
             let (copy, offset) = (try reader.readUInt64(), try reader.readVarint())
             let wants = try reader.readWants(limit: CopyLimits.wants)
             return .ask(Ask(shape: shape, room: room, pieceBytes: pieceBytes, copy: copy, offset: offset, wants: wants))

@@ -1,13 +1,13 @@
-/// What operators and simulations hear of copies.
+/// The progress of a snapshot transfer, reported to the engine for logs, metrics and simulation reports.
 package enum CopyNews: Hashable, Sendable {
-    /// Bytes begin to come, from `offset` on: above 0 when a transfer is resumed.
+    /// This node starts to receive a snapshot at `offset`, which is above 0 when a transfer is resumed.
     case begun(giver: Address, offset: UInt64, databaseBytes: UInt64)
     case installed(giver: Address, bytes: UInt64)
-    /// No copy was begun: versions come as always.
+    /// No transfer was started, and sync continues with versions.
     case declined(reason: String)
-    /// One that was begun is given up: the same.
+    /// A started transfer was abandoned, and sync continues with versions.
     case abandoned(reason: String)
-    /// This node begins to make one for others, or could not.
+    /// This node starts to make a snapshot for other nodes, or has failed to make it.
     case making(databaseBytes: UInt64)
     case notMade(reason: String)
 }

@@ -1,46 +1,47 @@
-/// How far a copy is made ahead of its taker, and what is kept of it (`docs/internals/snapshot-transfer.md`).
+/// Decides how far a snapshot is produced ahead of its receiver, and how much of it is kept (`docs/internals/snapshot-transfer.md`).
 ///
-/// A copy that is made at once lies in a file, and commits wait while the system writes that to the disk. So one that has a single, fast
-/// taker is made *in step* with it: a window ahead, and forgotten behind, which fits in memory. That holds the snapshot for longer and lets
-/// nobody share it, so it is not done to the first bytes, nor for a slow taker.
+/// A snapshot that is produced all at once goes to a file, and commits stall while the kernel flushes that file. With a single fast
+/// receiver it is therefore produced *in step*: one window ahead, and discarded behind, which fits in memory. That keeps the read
+/// transaction open for longer and prevents sharing, so it applies neither to the first bytes nor to a slow receiver.
 struct CopyPace: Sendable {
-    /// So many bytes are made at once, and kept for a second taker until the first one has them all.
+    /// This many bytes are produced immediately, and kept for a second receiver until the first has all of them.
     private let shared: UInt64
     private let begunAt: Instant
     private var isInStep = true
-    /// How much was sent, and how much should be there for the next pieces.
+    /// The number of bytes sent, and the number that should be ready for the next pieces.
     private var sent: UInt64 = 0
     private var wanted: UInt64
-    /// The first byte that the store still has.
+    /// The offset of the first byte that the store still has.
     private(set) var kept: UInt64 = 0
 
     /// - Parameters:
     ///   - copyBytes: as in `SyncConfiguration`.
-    ///   - pieceBytes: as the first taker wants them.
+    ///   - pieceBytes: the piece size that the first receiver requested.
     init(copyBytes: Int, pieceBytes: Int, now: Instant) {
         shared = min(UInt64(copyBytes), CopyLimits.sharedBytes / CopyLimits.sharedFactor) * CopyLimits.sharedFactor
         (begunAt, wanted) = (now, max(shared, UInt64(CopyLimits.window * pieceBytes)))
     }
 
-    /// Whether more should be made of a copy that has so many bytes.
+    /// Whether more should be produced of a snapshot that has this size.
     func wantsMore(than bytes: UInt64) -> Bool { !isInStep || bytes < wanted }
 
-    /// From now on making waits for nobody, and nothing more is forgotten.
+    /// Stops working in step: the rest is produced without waiting, and nothing more is discarded.
     mutating func hurry() { isInStep = false }
 
-    /// The next piece of a transfer is about to be read.
+    /// Called before the next piece of a transfer is read.
     mutating func follow(_ transfer: CopyTransfer) {
         let piece = UInt64(transfer.pieceBytes)
         sent = max(sent, transfer.offset + piece)
         wanted = max(wanted, sent + UInt64(CopyLimits.window) * piece)
-        // After a break the taker goes on somewhere behind the last piece that it has thanked for.
+        // After a broken session, the receiver resumes somewhere after the last piece that it acknowledged.
         let written = transfer.offset - min(transfer.offset, UInt64(CopyLimits.window - transfer.credit) * piece)
         if isInStep, written >= shared { kept = max(kept, written) }
     }
 
-    /// Stops waiting for a taker that is too slow, or has stopped: the store tells of a long log only while it makes the copy.
+    /// Stops waiting for a receiver that is too slow or has stopped. The store reports a long WAL only while it is producing the snapshot,
+    /// so it cannot be relied on for this.
     ///
-    /// - Parameter usedAt: when a piece was sent last.
+    /// - Parameter usedAt: when the last piece was sent.
     mutating func tend(usedAt: Instant, now: Instant) {
         let isSlow = now - begunAt > CopyLimits.headStart + .seconds(sent / CopyLimits.leastPace)
         if isSlow || now - usedAt > CopyLimits.headStart { hurry() }

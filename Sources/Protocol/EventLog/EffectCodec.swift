@@ -1,8 +1,8 @@
-/// Effects in a log: a tag, then the fields in the order of their declaration. Deadlines are relative to the event's instant.
+/// Tags of the effects in event logs. The fields follow the tag in declaration order, and deadlines are relative to the event's time.
 private enum EffectTag: UInt8 {
     case sendDatagram = 1
     case sendMessage = 2
-    /// A message with the bytes of the message before it among the effects of this event: what broadcast sends to several peers.
+    /// A message with the same bytes as the previous message of this event, as when broadcast sends to several peers.
     case sendMessageAgain = 3
     case openSession = 4
     case writeSession = 5
@@ -103,7 +103,7 @@ extension ByteReader {
             message = bytes
             return .sendMessage(to: address, bytes: bytes)
         case .sendMessageAgain:
-            guard let message else { throw MalformedInput("a message is sent again that was not sent before") }
+            guard let message else { throw MalformedInput("a repeated message has no preceding message") }
             return .sendMessage(to: try readAddress(), bytes: message)
         case .openSession: return .openSession(try readSession(), to: try readAddress())
         case .writeSession: return .writeSession(try readSession(), bytes: Array(try readBytes()))
@@ -117,7 +117,7 @@ extension ByteReader {
             return .showMembers(
                 MemberChanges(
                     forgotten: forgotten,
-                    rows: try readList(of: "rows of members", least: 27) { (reader: inout ByteReader) throws(MalformedInput) in
+                    rows: try readList(of: "member rows", least: 27) { (reader: inout ByteReader) throws(MalformedInput) in
                         try reader.readMemberRow()
                     }))
         case .schedule:

@@ -1,4 +1,4 @@
-/// Events in a log: a tag, then the fields in the order of their declaration.
+/// Tags of the events in event logs. The fields follow the tag in declaration order.
 private enum EventTag: UInt8 {
     case started = 1
     case datagramReceived = 2
@@ -102,7 +102,7 @@ extension ByteWriter {
     fileprivate mutating func write(_ request: ConfirmationRequest) {
         writeVarint(request.number)
         writeVarint(request.version)
-        // 0: all of them.
+        // 0 encodes `.all`.
         switch request.wanted {
         case .atLeast(let count): writeVarint(UInt64(count) + 1)
         case .all: writeVarint(0)

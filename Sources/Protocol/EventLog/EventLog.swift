@@ -1,25 +1,25 @@
-/// Everything that went into a node and came out of it, as bytes: `docs/reference/event-log.md`.
+/// Constants of the event log format, which records everything that goes into and comes out of a node (`docs/reference/event-log.md`).
 ///
-/// A node is a function of what it is made of and of the events that it is handed, so its log replays through the same `Node` to the
-/// same effects. The engine writes one log for each life of a node with `EventLogWriter`; `EventLogReader` reads it.
+/// A node is a deterministic function of its initial state and its events, so replaying a log through the same `Node` produces the same
+/// effects. The engine writes one log per run of a node with `EventLogWriter`, and `EventLogReader` reads it.
 public enum EventLog {
-    /// Raised whenever the layout changes, which it does with every field of `NodeConfiguration` that comes or goes, and when the same
-    /// events are meant to have other effects. A reader of another format refuses the log.
+    /// Increased when the layout changes, which includes adding or removing a field of `NodeConfiguration`, and when the same events are
+    /// meant to have different effects. A reader rejects logs of any other format.
     public static let format: UInt8 = 17
     /// The first bytes of a log; the format follows.
     public static let magic: [UInt8] = Array("PatinaEv".utf8)
-    /// Bytes of one record at most. A node whose event and effects take more can be recorded up to that event.
+    /// The maximum size of one record. Recording stops at an event that exceeds it together with its effects.
     public static let recordBytes = 512 * 1_024 * 1_024
-    /// Bytes of the name of the build that wrote a log.
+    /// The maximum size of the name of the build that wrote a log.
     public static let buildBytes = 256
 
-    /// The name of the log of the `number`-th start of a node in a directory of recordings.
+    /// The file name of the log for the `number`-th start of a node in a directory of recordings.
     public static func fileName(_ number: Int) -> String {
         let digits = String(number)
         return filePrefix + String(repeating: "0", count: max(0, 6 - digits.count)) + digits + fileSuffix
     }
 
-    /// The number in a name of `fileName(_:)`; nil for other names.
+    /// The inverse of `fileName(_:)`; nil for other names.
     public static func number(ofFile name: String) -> Int? {
         guard name.hasPrefix(filePrefix), name.hasSuffix(fileSuffix),
             let number = Int(name.dropFirst(filePrefix.count).dropLast(fileSuffix.count)), number > 0, fileName(number) == name
@@ -30,7 +30,7 @@ public enum EventLog {
     private static let filePrefix = "events-"
     private static let fileSuffix = ".log"
 
-    /// What a record is, in its first byte.
+    /// The kind of a record, in its first byte.
     enum Kind: UInt8 {
         case header = 1
         case step = 2
@@ -38,21 +38,21 @@ public enum EventLog {
     }
 }
 
-/// The first record of a log: what its node was made of.
+/// The first record of an event log: the initial state of its node.
 public struct EventLogHeader: Hashable, Sendable {
-    /// The build that wrote the log, for people. Another build may well decide differently.
+    /// The build that wrote the log, for display. Another build may produce different effects.
     public var build: String
-    /// The wall clock when the recording began, in nanoseconds since 1970, to line the log up with others.
+    /// The wall clock time at the start of the recording, in nanoseconds since 1970, for aligning the log with others.
     public var wall: Int64
-    /// The monotonic clock at the same moment: an event's wall time is `wall` and what its instant is later than this.
+    /// The monotonic clock at the same moment. An event's wall clock time is `wall` plus the time from `start` to the event.
     public var start: Instant
     public var detail: EffectDetail
     public var configuration: NodeConfiguration
-    /// What the store knew when it was opened.
+    /// The store's ledger when it was opened.
     public var ledger: VersionLedger
     /// The members that were persisted.
     public var members: [MemberRecord]
-    /// What the node was told by `Node.recall(absentVersions:)`.
+    /// The argument of `Node.recall(absentVersions:)`.
     public var absentVersions: [UInt8] = []
 
     public init(
@@ -72,19 +72,19 @@ public struct EventLogHeader: Hashable, Sendable {
     public enum EffectDetail: UInt8, Hashable, Sendable, CaseIterable {
         /// All of them, so that a difference can be shown side by side.
         case whole = 1
-        /// How many there were, and their digest: enough to find the event after which another node would have parted.
+        /// Only their count and digest, which is enough to find the event at which a replay diverges.
         case digest = 2
     }
 }
 
-/// The effects of one event, as a log has them.
+/// The effects of one event as recorded in a log: in full, or as a digest.
 public enum RecordedEffects: Hashable, Sendable {
     case whole([Effect])
     case digest(Fingerprint, count: Int)
 
-    /// True when these are the effects that were recorded.
+    /// True if these are the effects that were recorded.
     ///
-    /// - Parameter now: the instant of their event.
+    /// - Parameter now: the time of their event.
     public func matches(_ effects: [Effect], now: Instant) -> Bool {
         switch self {
         case .whole(let recorded): recorded == effects
@@ -99,7 +99,7 @@ public enum RecordedEffects: Hashable, Sendable {
         }
     }
 
-    /// The digest that a log of `EffectDetail.digest` has in place of these effects.
+    /// The digest that a log with `EffectDetail.digest` records for these effects.
     public static func digest(of effects: [Effect], now: Instant) -> Fingerprint {
         var writer = ByteWriter()
         writer.writeEffects(effects, now: now)
@@ -109,17 +109,17 @@ public enum RecordedEffects: Hashable, Sendable {
     }
 }
 
-/// What a log holds, record by record.
+/// One record of an event log.
 public enum EventLogRecord: Hashable, Sendable {
-    /// The first record, and no other.
+    /// The first record. There is only one header.
     case header(EventLogHeader)
     case step(Step)
     /// The last record, unless the process was killed.
     case end(End)
 
-    /// One event, and what the node wanted because of it.
+    /// One event and its effects.
     public struct Step: Hashable, Sendable {
-        /// What the node was told of the time.
+        /// The time that was passed to the node with the event.
         public var now: Instant
         public var event: Event
         public var effects: RecordedEffects
@@ -131,18 +131,18 @@ public enum EventLogRecord: Hashable, Sendable {
         }
     }
 
-    /// Why a recording ended before its process, or with it.
+    /// Why a recording ended.
     public enum End: UInt8, Hashable, Sendable, CaseIterable {
         /// The node was shut down.
         case shutdown = 1
-        /// The log reached the size that it may have.
+        /// The log reached its size limit.
         case limitReached = 2
         /// The disk did not keep up with the node.
         case diskTooSlow = 3
         /// An event and its effects were larger than `EventLog.recordBytes`.
         case recordTooLarge = 4
 
-        /// For people: "the recording ends because …".
+        /// The reason in words, to follow "the recording ends because".
         public var words: String {
             switch self {
             case .shutdown: "the node was shut down"
@@ -154,17 +154,17 @@ public enum EventLogRecord: Hashable, Sendable {
     }
 }
 
-/// Why a log cannot be read, or cannot be read further.
+/// Why an event log cannot be read, or cannot be read any further.
 public enum EventLogError: Error, Hashable, Sendable, CustomStringConvertible {
     case notALog
-    /// A build with another format wrote it.
+    /// The log has another format version.
     case otherFormat(UInt8)
-    /// What stands at this byte is not what was written.
+    /// The log is corrupted at this byte offset.
     case damaged(at: Int, reason: String)
 
     public var description: String {
         switch self {
-        case .notALog: "it is no event log: it does not begin with \"\(String(decoding: EventLog.magic, as: UTF8.self))\""
+        case .notALog: "it is not an event log: it does not begin with \"\(String(decoding: EventLog.magic, as: UTF8.self))\""
         case .otherFormat(let format):
             "it is an event log of format \(format), and this build reads format \(EventLog.format) only: "
                 + "replay it with the build that wrote it"

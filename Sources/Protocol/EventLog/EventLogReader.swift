@@ -1,9 +1,9 @@
-/// Reads a log out of pieces that are cut anywhere. Whatever the bytes are, it never traps, and holds one record at most.
+/// Decodes an event log incrementally from pieces of any size. It never traps on any input, and buffers at most one record.
 public struct EventLogReader: Sendable {
     private var buffer: [UInt8] = []
-    /// Where in `buffer` the next record begins.
+    /// The offset of the next record in `buffer`.
     private var position = 0
-    /// Where in the log `buffer` begins.
+    /// The offset of `buffer` in the log.
     private var offset = 0
     private var number: UInt64 = 0
     private var state = State.beginning
@@ -11,7 +11,7 @@ public struct EventLogReader: Sendable {
     private var detail = EventLogHeader.EffectDetail.whole
 
     private enum State: Hashable, Sendable {
-        /// Not even the format has been read.
+        /// The magic bytes and the format have not been read yet.
         case beginning
         case header
         case steps
@@ -21,7 +21,7 @@ public struct EventLogReader: Sendable {
 
     public init() {}
 
-    /// Takes the next bytes of the log. Call `next()` until it returns nil before more are given.
+    /// Appends the next bytes of the log. Call `next()` until it returns nil before feeding more.
     public mutating func feed(_ bytes: some Collection<UInt8>) {
         if position > 0 {
             buffer.removeSubrange(..<position)
@@ -31,9 +31,9 @@ public struct EventLogReader: Sendable {
         buffer.append(contentsOf: bytes)
     }
 
-    /// Bytes that were given and are not part of a whole record: at the end of a log, what a kill has cut.
+    /// The number of buffered bytes that do not form a complete record. At the end of a log, they are a record truncated by a kill.
     public var unread: Int { buffer.count - position }
-    /// Where in the log the next record begins.
+    /// The offset of the next record in the log.
     public var consumed: Int { offset + position }
 
     /// The next record; nil when more bytes are needed for it. After an error it throws the same one again.
@@ -63,12 +63,12 @@ public struct EventLogReader: Sendable {
         let length = Int(written)
         let check = EventLogCheck(number: number, length: length)
         guard ofLength == check.ofLength, (1...EventLog.recordBytes).contains(length) else {
-            throw .damaged(at: consumed, reason: "the length of record \(number) does not fit its check")
+            throw .damaged(at: consumed, reason: "the length of record \(number) does not match its checksum")
         }
         guard head.remaining >= length else { return nil }
         let start = position + EventLogWriter.headBytes
         let isWhole = buffer.withUnsafeBytes { check.sum(of: UnsafeRawBufferPointer(rebasing: $0[start..<(start + length)])) == sum }
-        guard isWhole else { throw .damaged(at: consumed, reason: "the content of record \(number) does not fit its check") }
+        guard isWhole else { throw .damaged(at: consumed, reason: "the content of record \(number) does not match its checksum") }
         let record: EventLogRecord
         do throws(MalformedInput) {
             record = try decode(buffer[start..<(start + length)])
@@ -102,9 +102,9 @@ public struct EventLogReader: Sendable {
             record = .step(.init(now: now, event: event, effects: effects))
         case (.end, .steps):
             state = .ended
-            record = .end(try reader.readCase("reason of the end"))
-        case (nil, _): throw MalformedInput("a kind that this build does not know")
-        case (_, .ended): throw MalformedInput("something follows the end")
+            record = .end(try reader.readCase("end reason"))
+        case (nil, _): throw MalformedInput("unknown record kind")
+        case (_, .ended): throw MalformedInput("a record follows the end record")
         case (.header, _): throw MalformedInput("a second header")
         case (.step, _), (.end, _): throw MalformedInput("the log begins without a header")
         }

@@ -1,25 +1,25 @@
-/// Writes the log of one life of a node, record by record, into a buffer that its owner empties.
+/// Encodes the event log of one run of a node into a buffer, which its owner drains.
 ///
-/// Each record stands behind its length and a checksum, so that a log that was cut anywhere can be read to its last whole record.
+/// Each record is preceded by its length and a checksum, so a log that is truncated anywhere can be read up to its last complete record.
 public struct EventLogWriter: Sendable {
-    /// Bytes before the body of a record: its length (4), a check of the length (2), a check of the body (4), little endian.
+    /// The size of a record's header: the length (4 bytes), a checksum of the length (2) and a checksum of the body (4), little endian.
     static let headBytes = 10
 
     private var writer: ByteWriter
     private let detail: EventLogHeader.EffectDetail
     private let limitBytes: Int
     private let recordBytes: Int
-    /// The instant of the record before: instants are written as differences.
+    /// The time of the previous record. Times are written as differences.
     private var last: Instant
-    /// Records so far, and their bytes.
+    /// The number of records so far, and their total size.
     private var number: UInt64 = 0
     private var total = 0
-    /// Why the log has ended; nil while it goes on.
+    /// Why the log has ended; nil while it is open.
     public private(set) var end: EventLogRecord.End?
 
-    /// Writes the beginning and the header. A name of the build that is too long is cut.
+    /// Writes the magic bytes and the header, truncating a build name that is too long. Returns nil if the header does not fit.
     ///
-    /// - Parameter limitBytes: bytes of the whole log. Nil when not even the header fits.
+    /// - Parameter limitBytes: the maximum size of the whole log.
     public init?(_ header: EventLogHeader, limitBytes: Int = .max) {
         self.init(header, limitBytes: limitBytes, recordBytes: EventLog.recordBytes)
     }
@@ -36,10 +36,10 @@ public struct EventLogWriter: Sendable {
         guard append(.header, { $0.write(header) }) == nil else { return nil }
     }
 
-    /// Bytes that wait to be taken.
+    /// The number of buffered bytes.
     public var count: Int { writer.count }
 
-    /// Appends an event and its effects. Returns false when they do not fit: the log has ended then, and says so.
+    /// Appends an event and its effects. If they do not fit, it ends the log with an end record and returns false.
     public mutating func append(_ event: Event, now: Instant, effects: [Effect]) -> Bool {
         guard end == nil else { return false }
         let (detail, last) = (detail, last)
@@ -61,21 +61,21 @@ public struct EventLogWriter: Sendable {
         return true
     }
 
-    /// Says why nothing follows. A second call does nothing.
+    /// Appends the end record. Further calls do nothing.
     public mutating func finish(_ end: EventLogRecord.End) {
         guard self.end == nil else { return }
         _ = append(.end) { $0.write(end.rawValue) }
         self.end = end
     }
 
-    /// The bytes since the last call, and empties the buffer.
+    /// Returns and clears the buffered bytes.
     public mutating func take() -> [UInt8] {
         let bytes = writer.bytes
         writer = ByteWriter(capacity: min(bytes.count, 1 << 20))
         return bytes
     }
 
-    /// Appends a record, or nothing, and returns what was in the way.
+    /// Appends a record, or returns the reason why it does not fit.
     private mutating func append(_ kind: EventLog.Kind, _ body: (inout ByteWriter) -> Void) -> EventLogRecord.End? {
         let start = writer.count
         writer.write(UInt64(0))
@@ -83,7 +83,7 @@ public struct EventLogWriter: Sendable {
         writer.write(kind.rawValue)
         body(&writer)
         let length = writer.count - start - Self.headBytes
-        // There is always room for the end.
+        // Always leave space for the end record.
         let reserve = kind == .end ? 0 : Self.headBytes + 2
         let isWithinLimit = total + Self.headBytes + length <= limitBytes - reserve
         guard length <= recordBytes, isWithinLimit else {
@@ -101,9 +101,9 @@ public struct EventLogWriter: Sendable {
     }
 }
 
-/// What shows that a record stands as it was written, and in its place: the number of the record goes into both checks.
+/// The checksums of an event log record. Both include the record's number, so they also detect a record in the wrong position.
 ///
-/// The length has one of its own, or a flipped bit in it would look like a log that was cut.
+/// The length has its own checksum; otherwise a flipped bit in it would look like a truncated log.
 struct EventLogCheck {
     let number: UInt64
     let length: Int

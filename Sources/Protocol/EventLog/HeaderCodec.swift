@@ -1,4 +1,4 @@
-/// The header of a log: what its node was made of.
+/// The encoding of an event log's header.
 extension ByteWriter {
     mutating func write(_ header: EventLogHeader) {
         writeString(String(header.build.prefix(EventLog.buildBytes / 4)))
@@ -145,16 +145,16 @@ extension ByteReader {
         return sync
     }
 
-    /// A number or a duration of a configuration. No machine computes with numbers of this size, so none overflows because of a log.
+    /// Reads a configuration value. The limit is low enough that no state machine can overflow because of a value in a log.
     private mutating func readSetting() throws(MalformedInput) -> Int {
         let value = try readInteger()
-        guard value.magnitude < 1 << 48 else { throw MalformedInput("a setting of \(value) is out of all bounds") }
+        guard value.magnitude < 1 << 48 else { throw MalformedInput("the setting \(value) is out of range") }
         return value
     }
 
     private mutating func readDurationSetting() throws(MalformedInput) -> Duration {
         let value = try readDuration()
-        guard value.components.seconds.magnitude < 1 << 32 else { throw MalformedInput("a setting of \(value) is out of all bounds") }
+        guard value.components.seconds.magnitude < 1 << 32 else { throw MalformedInput("the setting \(value) is out of range") }
         return value
     }
 
@@ -169,7 +169,7 @@ extension ByteReader {
                 let lastSequence = try readVarint()
                 for range in try readIntervals(limit: .max).ranges {
                     guard let id = ChunkID(actor: actor, version: version, sequences: range, lastSequence: lastSequence) else {
-                        throw MalformedInput("a partial version has more than it has")
+                        throw MalformedInput("a partial version has invalid sequence numbers")
                     }
                     ledger.apply(.buffered(id))
                 }
@@ -179,7 +179,7 @@ extension ByteReader {
     }
 }
 
-// The settings in the order in which they stand in a log. A test compares their number with that of the stored properties.
+// The settings in the order in which they are encoded. A test compares their count with the number of stored properties.
 
 extension MembershipConfiguration {
     fileprivate static var durations: [WritableKeyPath<Self, Duration>] {

@@ -1,4 +1,4 @@
-/// Notices and measurements in a log: a tag, then the fields in the order of their declaration.
+/// Tags of the notices and measurements in event logs. The fields follow the tag in declaration order.
 private enum NoticeTag: UInt8 {
     case memberUp = 1
     case memberSuspected = 2

@@ -1,14 +1,14 @@
-/// The settings of a node's machines and all its limits, without what makes it this node: what an experiment changes.
+/// The tunable settings and limits of a node's state machines, without the node's identity. An experiment changes these.
 public struct ProtocolSettings: Hashable, Sendable {
     public var membership = MembershipConfiguration()
     public var broadcast = BroadcastConfiguration()
     public var sync = SyncConfiguration()
     public var limits = Limits()
 
-    /// The default ones.
+    /// Creates the default settings.
     public init() {}
 
-    /// As one program hands them to another of the same build: the encoding that the header of an event log has for them.
+    /// The encoding for passing the settings to another process of the same build. It is the one used in the header of an event log.
     public var bytes: [UInt8] {
         var writer = ByteWriter()
         writer.write(EventLog.format)
@@ -16,19 +16,19 @@ public struct ProtocolSettings: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// - Throws: when the bytes are something else, or of another format.
+    /// - Throws: if the bytes are malformed or have another format version.
     public init(bytes: [UInt8]) throws(MalformedInput) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == EventLog.format else {
-            throw MalformedInput("settings of a protocol in another format than \(EventLog.format)")
+            throw MalformedInput("the protocol settings are not in format \(EventLog.format)")
         }
         self = try reader.readProtocolSettings()
-        guard reader.isAtEnd else { throw MalformedInput("settings of a protocol with something behind them") }
+        guard reader.isAtEnd else { throw MalformedInput("the protocol settings have trailing bytes") }
     }
 }
 
 extension NodeConfiguration {
-    /// Those of its settings that an experiment changes.
+    /// The tunable part of the configuration.
     var settings: ProtocolSettings {
         var settings = ProtocolSettings()
         settings.membership = membership

@@ -1,4 +1,4 @@
-/// Deadlines in a log: one number for each of all the machines' timers, then its fields.
+/// Tags of the timers in event logs, across all state machines. The timer's fields follow the tag.
 private enum TimerTag: UInt8 {
     case probe = 1
     case probeTimeout = 2

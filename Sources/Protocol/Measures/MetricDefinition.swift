@@ -1,12 +1,12 @@
-/// A number that describes a node or a run, declared once with what its readers need to know: reports, checks and the documentation take
-/// name, unit and meaning from here.
+/// Declares a metric of a node or a run. Reports, checks and the documentation all take its name, unit and description from this one
+/// declaration.
 public struct MetricDefinition<Source>: Sendable {
-    /// Words in lower case, joined by points; the first says what part of the system it is about.
+    /// Lower-case words joined by dots. The first word names the component.
     public let name: String
     public let unit: MetricUnit
-    /// A sentence without its full stop.
+    /// A description, without a final full stop.
     public let meaning: String
-    /// Nil where there is nothing to say.
+    /// Returns nil if the metric has no value.
     public let value: @Sendable (Source) -> Double?
 
     public init(_ name: String, _ meaning: String, unit: MetricUnit = .number, _ value: @escaping @Sendable (Source) -> Double?) {
@@ -16,7 +16,7 @@ public struct MetricDefinition<Source>: Sendable {
         self.value = value
     }
 
-    /// The same number of something that a `Source` is part of.
+    /// The same metric, read from a value that contains a `Source`.
     public func of<Whole>(_ part: @escaping @Sendable (Whole) -> Source) -> MetricDefinition<Whole> {
         MetricDefinition<Whole>(name, meaning, unit: unit) { [value] in value(part($0)) }
     }

@@ -1,6 +1,6 @@
-/// Sums of what one node, or a whole cluster of them, has measured and said. The simulator and the runtime both count with this.
+/// Accumulates the measurements and notices of one node or of a whole cluster. The simulator and the runtime both use it.
 public struct NodeCounters: Hashable, Sendable {
-    /// Messages and datagrams of one class, and their bytes.
+    /// The number and total size of the messages and datagrams of one class.
     public struct Traffic: Hashable, Sendable {
         public var messages: UInt64 = 0
         public var bytes: UInt64 = 0
@@ -18,31 +18,31 @@ public struct NodeCounters: Hashable, Sendable {
     public var versionsCommitted: UInt64 = 0
     /// Versions of other nodes that became complete here.
     public private(set) var versionsApplied: UInt64 = 0
-    /// Chunks that were new, and those that were known already.
+    /// The number of new chunks and of duplicate chunks received.
     public private(set) var delivered: UInt64 = 0
     public private(set) var duplicates: UInt64 = 0
-    /// From how many nodes the new chunks came one after the other, at most and in total.
+    /// The maximum and the sum of the hop counts of new chunks.
     public private(set) var hopsMaximum: UInt64 = 0
     public private(set) var hopsTotal: UInt64 = 0
-    /// Chunks that peers were told of, that were asked for, and that came in answer.
+    /// The number of chunks announced to peers, requested by graft, and received in response.
     public private(set) var announced: UInt64 = 0
     public private(set) var grafted: UInt64 = 0
     public private(set) var repaired: UInt64 = 0
-    /// Announced chunks that nobody delivered, and that were left to sync.
+    /// The number of chunks that broadcast gave up on and left to sync.
     public private(set) var leftToSync: UInt64 = 0
-    /// Sync sessions that ended, and the chunks and bytes that they brought.
+    /// The number of finished sync sessions, and the chunks and bytes that they fetched.
     public private(set) var syncSessions: UInt64 = 0
     public private(set) var syncChunks: UInt64 = 0
     public private(set) var syncBytes: UInt64 = 0
-    /// Sync sessions that a full server turned away.
+    /// The number of sync sessions that a busy server refused.
     public private(set) var syncRefused: UInt64 = 0
     /// Probes that were acknowledged.
     public private(set) var probes: UInt64 = 0
     /// Fields or kinds of a later wire version that were skipped.
     public private(set) var skipped: UInt64 = 0
-    /// What arrived from other clusters.
+    /// The number of messages from other clusters.
     public private(set) var foreignCluster: UInt64 = 0
-    /// Inputs of peers that were not understood.
+    /// The number of inputs from peers that could not be decoded.
     public private(set) var malformed: UInt64 = 0
     /// Chunks that the store refused.
     public private(set) var chunksRefused: UInt64 = 0
@@ -76,7 +76,7 @@ public struct NodeCounters: Hashable, Sendable {
         case .leftToSync(let chunks): leftToSync += UInt64(chunks)
         case .repaired: repaired += 1
         case .syncRefused: syncRefused += 1
-        // In simulations only, which count it by point.
+        // This occurs only in simulations, which count it per point.
         case .chaos: break
         }
     }
@@ -94,25 +94,25 @@ public struct NodeCounters: Hashable, Sendable {
 // MARK: What they are called
 
 extension NodeCounters {
-    /// Chunks on their way through the trees and beside them.
+    /// The metrics of broadcast and its repairs.
     public static let broadcastMetrics: [MetricDefinition<NodeCounters>] = [
-        MetricDefinition("broadcast.chunks_delivered", "chunks that were new where they arrived") { Double($0.delivered) },
-        MetricDefinition("broadcast.chunks_duplicate", "chunks that were known where they arrived") { Double($0.duplicates) },
-        MetricDefinition("broadcast.rmr", "relative message redundancy: chunks that came in vain for each that did not", unit: .ratio) {
+        MetricDefinition("broadcast.chunks_delivered", "chunks that were new to the node that received them") { Double($0.delivered) },
+        MetricDefinition("broadcast.chunks_duplicate", "chunks that the receiving node already had") { Double($0.duplicates) },
+        MetricDefinition("broadcast.rmr", "relative message redundancy: duplicate chunks per new chunk", unit: .ratio) {
             perDelivered($0.duplicates, $0)
         },
-        MetricDefinition("broadcast.hops_max", "most nodes that a chunk came over, its origin included") { Double($0.hopsMaximum) },
-        MetricDefinition("broadcast.hops_mean", "mean number of nodes that a chunk came over", unit: .ratio) {
+        MetricDefinition("broadcast.hops_max", "maximum number of hops from a chunk's origin") { Double($0.hopsMaximum) },
+        MetricDefinition("broadcast.hops_mean", "mean number of hops from a chunk's origin", unit: .ratio) {
             perDelivered($0.hopsTotal, $0)
         },
-        MetricDefinition("broadcast.chunks_announced", "chunks that peers were told of and not sent") { Double($0.announced) },
-        MetricDefinition("broadcast.chunks_grafted", "chunks that were asked for because the tree had not brought them") {
+        MetricDefinition("broadcast.chunks_announced", "chunks that were announced to peers instead of being pushed") { Double($0.announced) },
+        MetricDefinition("broadcast.chunks_grafted", "chunks that were requested because the tree had not delivered them") {
             Double($0.grafted)
         },
-        MetricDefinition("broadcast.chunks_repaired", "new chunks that came because they were asked for") { Double($0.repaired) },
+        MetricDefinition("broadcast.chunks_repaired", "new chunks that arrived in response to such a request") { Double($0.repaired) },
     ]
 
-    /// What was sent, by class.
+    /// The outgoing traffic by message class.
     public static let trafficMetrics: [MetricDefinition<NodeCounters>] =
         [("membership", Measurement.MessageClass.membership), ("broadcast", .broadcast), ("sync", .sync)].flatMap { name, kind in
             [
@@ -125,18 +125,18 @@ extension NodeCounters {
 
     public static let syncMetrics: [MetricDefinition<NodeCounters>] = [
         MetricDefinition("sync.sessions", "sync sessions that ended") { Double($0.syncSessions) },
-        MetricDefinition("sync.chunks", "chunks that sync sessions brought") { Double($0.syncChunks) },
-        MetricDefinition("sync.bytes", "size of the chunks that sync sessions brought", unit: .bytes) { Double($0.syncBytes) },
-        MetricDefinition("sync.refused", "sync sessions that a busy peer turned away") { Double($0.syncRefused) },
+        MetricDefinition("sync.chunks", "chunks fetched by sync sessions") { Double($0.syncChunks) },
+        MetricDefinition("sync.bytes", "size of the chunks fetched by sync sessions", unit: .bytes) { Double($0.syncBytes) },
+        MetricDefinition("sync.refused", "sync sessions that a busy peer refused") { Double($0.syncRefused) },
     ]
 
     public static let limitMetrics: [MetricDefinition<NodeCounters>] = [
-        MetricDefinition("limits.drops", "times that something was dropped because a bound of `limits` was reached") {
+        MetricDefinition("limits.drops", "times that something was dropped because a limit in `limits` was reached") {
             Double($0.drops.reduce(0, +))
         }
     ]
 
-    /// Three decimals.
+    /// Rounded to three decimals.
     private static func perDelivered(_ number: UInt64, _ counters: NodeCounters) -> Double {
         guard counters.delivered > 0 else { return 0 }
         return (Double(number) / Double(counters.delivered) * 1_000).rounded() / 1_000

@@ -1,26 +1,26 @@
-/// The attributes of all members, each once, whoever has them: whole regions say the same, and a table of members holds four bytes each.
+/// Interns the members' attributes. Whole regions advertise the same ones, so the member table stores only a four-byte index per member.
 struct AttributePool: Sendable {
-    /// Where attributes are; 0 for none.
+    /// An index into the pool; 0 means no attributes.
     typealias Index = UInt32
 
     private var values = [MemberAttributes()]
-    /// By the same index.
+    /// Parallel to `values`.
     private(set) var traits = [MemberTraits()]
     private(set) var digests: [UInt64] = [0]
-    /// How many members have each.
+    /// The reference count of each value.
     private var uses = [0]
     private var free: [Index] = []
     private var places: [MemberAttributes: Index] = [:]
 
-    /// Different ones that members have.
+    /// The number of distinct values in use.
     var count: Int { places.count }
 
     subscript(index: Index) -> MemberAttributes { values[Int(index)] }
 
-    /// Of so many values at most the one that somebody says is looked for by its bytes.
+    /// Up to this many values, received bytes are looked up by linear search.
     private static let comparedValues = 32
 
-    /// One more member has what others have, in a cluster that has little to say: a few regions. Nil: `take` finds out.
+    /// A fast path for clusters with few distinct attributes: retains an existing value with these bytes. If it returns nil, call `retain`.
     mutating func takeKnown(_ bytes: ArraySlice<UInt8>) -> Index? {
         guard !bytes.isEmpty, values.count <= Self.comparedValues, let index = values.firstIndex(where: { $0.isSame(as: bytes) }) else {
             return nil
@@ -29,7 +29,7 @@ struct AttributePool: Sendable {
         return Index(index)
     }
 
-    /// One more member has these.
+    /// Adds a reference to these attributes.
     mutating func take(_ attributes: MemberAttributes) -> Index {
         guard !attributes.isEmpty else { return 0 }
         if let place = places[attributes] {
@@ -54,7 +54,7 @@ struct AttributePool: Sendable {
         return place
     }
 
-    /// One member fewer has them.
+    /// Removes a reference.
     mutating func giveBack(_ index: Index) {
         guard index != 0 else { return }
         uses[Int(index)] -= 1

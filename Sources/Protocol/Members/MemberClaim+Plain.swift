@@ -1,17 +1,17 @@
-/// The fast way to read the claims that nearly all are: about a member that is not suspected and has an IPv4 address, without fields of
-/// later builds and with few bytes of attributes. While a cluster forms, every node reads some thousand of them from each list.
+/// A fast decoder for the common kind of claim: a member that is not suspect, with an IPv4 address, short attributes and no fields of newer
+/// releases. While a cluster forms, every node reads thousands of these from each list.
 extension MemberClaim {
-    /// What such a claim says: numbers alone, so that nothing has to be counted when it is handed on.
+    /// The content of such a claim. It holds no references, so passing it needs no reference counting.
     struct Plain {
         let record: MemberRecord
         let incarnation: UInt64
         let state: Member.State
-        /// Bytes of the claim, and of the attributes at its end.
+        /// The size of the claim, and of the attributes at its end.
         let length: Int
         let attributes: Int
     }
 
-    /// The claim at the beginning of `bytes`; nil when it is of another form, or malformed: the general reader decides.
+    /// Decodes the claim at the start of `bytes`. Returns nil if it has another form or is malformed; the general decoder then handles it.
     static func plain(_ bytes: UnsafeRawBufferPointer) -> Plain? {
         // Length, kind, state, actor, family, address, port, and two numbers of at least one byte.
         guard bytes.count >= 28 else { return nil }
@@ -38,7 +38,7 @@ extension MemberClaim {
         return Plain(record: record, incarnation: incarnation, state: state, length: length, attributes: attributes)
     }
 
-    /// A varint of at most eight bytes; nil when it is longer or does not end before `end`.
+    /// Reads a varint of at most eight bytes; nil if it is longer or does not end before `end`.
     private static func counter(_ bytes: UnsafeRawBufferPointer, _ position: inout Int, end: Int) -> UInt64? {
         var value: UInt64 = 0
         var shift: UInt64 = 0

@@ -1,15 +1,15 @@
-/// What one node says about a member: the unit in which news of the member list travels.
+/// One node's statement about a member's state: the update that SWIM gossips, and the entry of a transmitted member list.
 struct MemberClaim: Hashable, Sendable {
     var record: MemberRecord
     var incarnation: UInt64
     var state: Member.State
-    /// Marks of those whose own probes failed; only of a suspect.
+    /// For a suspect, the marks of the members whose own probes of it failed.
     var marks: SuspicionMarks
-    /// What the member says about itself, as it came; empty when the claim does not tell. `MemberAttributes` finds out whether it is sound.
+    /// The member's attributes as received, not yet validated; empty if the claim omits them.
     var attributes: ArraySlice<UInt8>
 
-    /// The highest generation and incarnation that a claim may have. Half of the numbers are left, so that a member
-    /// that is told a wild number about itself can still name a higher one.
+    /// The highest generation and incarnation that a claim may have. It leaves headroom, so that a member can still refute a claim with an
+    /// absurdly high number.
     static let counterLimit: UInt64 = 1 << 62
 
     init(
@@ -26,7 +26,7 @@ struct MemberClaim: Hashable, Sendable {
         Member.Precedence(generation: record.generation, incarnation: incarnation, state: state)
     }
 
-    /// A short name of a suspecter. Two members with one mark count as one, which lengthens a suspicion and does no harm.
+    /// A short hash that identifies an accuser. Two members with the same mark count as one, which only lengthens the suspicion.
     static func mark(of actor: ActorID) -> UInt32 { UInt32(truncatingIfNeeded: mixed(actor.high ^ actor.low.rotated(by: 32))) }
 }
 
@@ -36,7 +36,7 @@ extension MemberClaim {
     /// The first byte of each item of a packet. Items of other kinds are skipped.
     static let itemKind: UInt8 = 1
 
-    /// Bytes that the claim takes in a packet, its length prefix included.
+    /// The claim's size in a packet, including its length prefix.
     var encodedSize: Int {
         let size = bodySize
         return varintSize(UInt64(size)) + size
@@ -49,7 +49,7 @@ extension MemberClaim {
     }
 
     func write(to writer: inout ByteWriter) {
-        // At most 78 bytes without attributes. Put together on the stack: lists hold thousands of these.
+        // At most 78 bytes without attributes. The claim is assembled on the stack, because a list holds thousands of them.
         writer.write(capacity: 96) { buffer in
             var position = 0
             func put(_ byte: UInt8) {
@@ -93,12 +93,11 @@ extension MemberClaim {
         if !attributes.isEmpty { writer.writeBytes(attributes) }
     }
 
-    /// Reads all items up to the end. Items of kinds, and states, that this build does not know, and attributes that are cut off or too
-    /// long, are counted in `skipped`.
+    /// Reads all remaining items. Unknown item kinds, unknown states, and truncated or oversized attributes are counted in `skipped`.
     static func readAll(from reader: inout ByteReader, skipped: inout Int) throws(MalformedInput) -> [MemberClaim] {
         guard !reader.isAtEnd else { return [] }
         var claims: [MemberClaim] = []
-        // The least that a claim takes is 28 bytes.
+        // A claim takes at least 28 bytes.
         claims.reserveCapacity(reader.remaining / 28)
         while !reader.isAtEnd {
             let rest = reader.rest
@@ -121,7 +120,7 @@ extension MemberClaim {
         return claims
     }
 
-    /// Reads one item, whatever its form. Nil when it is of a kind, or says a state, that this build does not know.
+    /// Reads one item of any form. Returns nil if its kind or state is unknown to this release.
     static func read(from reader: inout ByteReader, skipped: inout Int) throws(MalformedInput) -> MemberClaim? {
         var item = try reader.readRecord()
         guard try item.readByte() == itemKind else { return nil }
@@ -140,8 +139,8 @@ extension MemberClaim {
         return MemberClaim(record: record, incarnation: incarnation, state: state, marks: marks, attributes: attributes)
     }
 
-    /// The attributes at the end of a record that may have none. Those that are cut off or too long cost nothing but themselves: they are
-    /// counted in `skipped`, and the record is as one without any.
+    /// Reads the optional attributes at the end of a record. Truncated or oversized attributes are counted in `skipped` and treated as
+    /// absent; the record stays valid.
     static func readAttributes(from reader: inout ByteReader, skipped: inout Int) -> ArraySlice<UInt8> {
         guard !reader.isAtEnd else { return [] }
         if let attributes = try? reader.readBytes(), attributes.count <= MemberAttributes.byteLimit { return attributes }
@@ -149,7 +148,7 @@ extension MemberClaim {
         return []
     }
 
-    /// Actor, address and generation, in this order.
+    /// Reads the actor, address and generation, in this order.
     static func readMember(from reader: inout ByteReader) throws(MalformedInput) -> MemberRecord {
         let actor = try reader.readActor()
         let address = try readAddress(from: &reader)
@@ -158,7 +157,7 @@ extension MemberClaim {
 
     static func readAddress(from reader: inout ByteReader) throws(MalformedInput) -> Address {
         let address = try reader.readAddress()
-        guard address.port != 0 else { throw MalformedInput("the address \(address) has port 0, where nobody can be reached") }
+        guard address.port != 0 else { throw MalformedInput("the address \(address) has the unusable port 0") }
         return address
     }
 
@@ -170,15 +169,15 @@ extension MemberClaim {
 }
 
 extension Address {
-    /// Bytes that `ByteWriter.write(_:)` takes for it.
+    /// The number of bytes that `ByteWriter.write(_:)` writes for the address.
     var encodedSize: Int { ipv4 != nil ? 7 : 19 }
 }
 
-/// Bytes of the LEB128 form of `value`.
+/// The size of `value` as a LEB128 varint.
 func varintSize(_ value: UInt64) -> Int { max(1, (70 - value.leadingZeroBitCount) / 7) }
 
 extension Member {
-    /// Which of two claims about one member wins: the greater. Lexicographic by generation, incarnation, state.
+    /// Orders claims about one member by generation, then incarnation, then state. The greater claim wins.
     struct Precedence: Hashable, Comparable, Sendable {
         let generation: UInt64
         let incarnation: UInt64

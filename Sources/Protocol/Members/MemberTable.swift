@@ -1,13 +1,14 @@
-/// Everybody whom a node remembers, itself included: one entry each, in a place that stays the same for as long as the member is
-/// remembered. As a collection it is the *present* members in ascending order of actor, which is what trees are computed from.
+/// All members that a node tracks, including itself. Each has one entry at a stable index, its *place*, for as long as it is tracked. As a
+/// collection, the table is the *present* (alive or suspect) members in ascending order of actor ID; the broadcast trees are computed from
+/// that order.
 ///
-/// A cluster of n nodes holds n² of these entries, and a simulation has all of them in one process. Hence the layout: what is known of a
-/// member is there once, and everything else (the order of the actors, the index by actor, the order of probes, pending news) holds
-/// places of four bytes. So a newcomer moves four bytes for each member behind it and not a record.
+/// A cluster of n nodes holds n² entries, and a simulation has all of them in one process. So each member's data is stored once, and
+/// everything else (the sort order, the hash index, the probe order, pending gossip) stores four-byte places. Inserting a member moves four
+/// bytes per later member instead of a whole record.
 struct MemberTable: Sendable {
     typealias Place = UInt32
 
-    /// The place of the node itself.
+    /// This node's own place.
     static let own: Place = 0
 
     /// 64 bytes.
@@ -16,19 +17,20 @@ struct MemberTable: Sendable {
         var state: Member.State
         var roundTripClass = RoundTripClass.unknown
         var roundTrip = RoundTripEstimate()
-        /// What the member says about itself in the run that `record` names. For the node itself it stands with its identity.
+        /// The attributes of the run that `record` identifies. This node's own attributes are in `Membership.identity` instead.
         var attributes: AttributePool.Index = 0
         var incarnation: UInt64
     }
 
     private var entries: [Entry]
-    /// Places that nobody has at present.
+    /// Unused places.
     private var free: [Place] = []
     /// The present members, in ascending order of actor.
     private var present: [Place]
     /// The members that are down or left, in ascending order of actor.
     private(set) var departed: [Place] = []
-    /// Places plus one, found by hash of the actor with linear probing; 0 where there is none. At most two thirds are taken.
+    /// A hash table from actor to place, with linear probing. A slot holds the place plus one, or 0 if empty. At most two thirds of the
+    /// slots are used.
     private var index: [UInt32]
 
     init(own record: MemberRecord) {
@@ -38,15 +40,15 @@ struct MemberTable: Sendable {
         enter(MemberTable.own)
     }
 
-    /// Members that are remembered, present or not, the node itself included.
+    /// The number of tracked members, present or not, including this node.
     var remembered: Int { entries.count - free.count }
 
-    /// All places, the free ones too: those hold somebody who has departed.
+    /// All places, including unused ones, which still hold the entry of a departed member.
     var places: Range<Place> { 0..<Place(entries.count) }
 
     // MARK: Looking up
 
-    /// The place of an actor; nil when it is not remembered.
+    /// The place of an actor; nil if it is not tracked.
     func place(of actor: ActorID) -> Place? {
         let mask = index.count - 1
         var slot = MemberTable.hash(actor) & mask
@@ -58,10 +60,10 @@ struct MemberTable: Sendable {
         return nil
     }
 
-    /// The places of the members that claims are about; nil for those that are not remembered.
+    /// The places of the members that `claims` are about; nil for those that are not tracked.
     ///
-    /// A large table does not lie in a processor's cache. All looks at the index, and then all looks at the entries, come one behind the
-    /// other and do not depend on each other: so the memory answers many of them at a time.
+    /// A large table does not fit in the CPU cache. This does all index lookups first and then all entry lookups, so the independent cache
+    /// misses overlap.
     func places(of claims: [MemberClaim]) -> [Place?] {
         let mask = index.count - 1
         var slots = [UInt32](repeating: 0, count: claims.count)
@@ -73,7 +75,7 @@ struct MemberTable: Sendable {
         }
     }
 
-    /// What is known of the member in a place that is taken.
+    /// The entry at a place that is in use.
     subscript(place: Place) -> Entry {
         get { entries[Int(place)] }
         _modify { yield &entries[Int(place)] }
@@ -82,13 +84,13 @@ struct MemberTable: Sendable {
     /// The place of the present member at `position` in ascending order of actor.
     func place(at position: Int) -> Place { present[position] }
 
-    /// Where a present member stands in ascending order of actor; nil when the actor is not a present member.
+    /// The position of a present member in ascending order of actor; nil if the actor is not present.
     func memberIndex(of actor: ActorID) -> Int? {
         let position = insertion(of: actor, in: present)
         return position < present.count && entries[Int(present[position])].record.actor == actor ? position : nil
     }
 
-    /// Where `actor` stands among the present members, or would be inserted.
+    /// The position of `actor` among the present members, or the position at which it would be inserted.
     func insertionIndex(of actor: ActorID) -> Int { insertion(of: actor, in: present) }
 
     /// The record of a present member.
@@ -99,7 +101,7 @@ struct MemberTable: Sendable {
 
     // MARK: Changing
 
-    /// Makes room for so many members in all.
+    /// Reserves capacity for `count` members in total.
     mutating func reserve(_ count: Int) {
         entries.reserveCapacity(count)
         present.reserveCapacity(count)
@@ -108,7 +110,7 @@ struct MemberTable: Sendable {
         rebuildIndex(count: slots)
     }
 
-    /// Takes in a member that is not remembered, and present.
+    /// Adds a present member that is not tracked yet.
     mutating func insert(_ entry: Entry) -> Place {
         let place: Place
         if let reused = free.popLast() {
@@ -125,7 +127,7 @@ struct MemberTable: Sendable {
         return place
     }
 
-    /// Moves a member from those that are gone to the present ones, or the other way. Its entry has the new state already.
+    /// Moves a member between the present and the departed. Its entry must already have the new state.
     mutating func moved(_ place: Place) {
         let actor = entries[Int(place)].record.actor
         if entries[Int(place)].state.isPresent {
@@ -137,7 +139,7 @@ struct MemberTable: Sendable {
         }
     }
 
-    /// Forgets those of the departed that `isOver` says so of, and returns their places, which are free from now on.
+    /// Removes the departed members for which `isOver` is true, and returns their now unused places.
     mutating func forget(where isOver: (Entry) -> Bool) -> [Place] {
         let forgotten = departed.filter { isOver(entries[Int($0)]) }
         guard !forgotten.isEmpty else { return [] }
@@ -174,16 +176,16 @@ struct MemberTable: Sendable {
         if array.count == array.capacity { array.reserveCapacity(array.count + Swift.max(8, array.count / 4)) }
     }
 
-    /// Traps when the parts contradict each other. Costs the whole table.
+    /// Traps if the table's parts are inconsistent. O(members).
     func checkInvariants() {
         precondition(present.count + departed.count == remembered, "every remembered member is present or departed")
         for (places, isPresent) in [(present, true), (departed, false)] {
             for (position, place) in places.enumerated() {
                 let entry = entries[Int(place)]
-                precondition(entry.state.isPresent == isPresent || place == MemberTable.own, "a member is present and departed at once")
-                precondition(self.place(of: entry.record.actor) == place, "the index does not lead to a member")
+                precondition(entry.state.isPresent == isPresent || place == MemberTable.own, "a member's state must match the list that it is in")
+                precondition(self.place(of: entry.record.actor) == place, "the index must find every member")
                 guard position > 0 else { continue }
-                precondition(entries[Int(places[position - 1])].record.actor < entry.record.actor, "the members are not in order")
+                precondition(entries[Int(places[position - 1])].record.actor < entry.record.actor, "the members must be in ascending order")
             }
         }
     }

@@ -1,7 +1,7 @@
-/// What the machines look up of a member's attributes for every message, read once.
+/// The decoded attributes that the state machines need for every message: a member's features and its region.
 struct MemberTraits: Hashable, Sendable {
     var features: MemberFeatures = []
-    /// A hash of the name of its region, or of the one that it has found; 0 when it says none.
+    /// A hash of the member's configured or detected region; 0 if it has none.
     var region: UInt64 = 0
 
     init() {}

@@ -1,14 +1,14 @@
-/// How far away a member is, roughly: six classes, with the limits of Corrosion's rings.
+/// Classifies a member's round-trip time into six classes, with the limits of Corrosion's rings.
 ///
-/// They are written down for queries, so they hardly ever change: a member leaves its class only when its mean round-trip time is a fifth
-/// beyond the limit.
+/// Each change is written to the members table, so the classification has hysteresis: a member leaves its class only when its mean
+/// round-trip time is 20 % beyond the limit.
 enum RoundTripClass {
-    /// Stands for a member that has not been measured.
+    /// The class of a member that has not been measured.
     static let unknown: UInt8 = .max
     /// The mean round-trip times at which the classes 1 to 5 begin.
     static let limits: [Duration] = [6, 15, 50, 100, 200].map { .milliseconds($0) }
 
-    /// The class of a member with the mean round-trip time `mean` that was in the class `former`.
+    /// The new class of a member that was in class `former` and now has the round-trip time `mean`.
     static func next(after former: UInt8, mean: Duration) -> UInt8 {
         let plain = UInt8(limits.count { mean >= $0 })
         guard former != unknown, plain != former else { return plain }

@@ -1,6 +1,6 @@
-/// The smoothed round-trip time to a member and how much it varies.
+/// The smoothed round-trip time to a member, and its variation.
 ///
-/// Source: Jacobson's estimator as in RFC 6298, section 2, in whole microseconds: eight bytes for each member that a node knows.
+/// This is Jacobson's estimator as in RFC 6298, section 2. It uses whole microseconds, so it takes eight bytes per member.
 struct RoundTripEstimate: Hashable, Sendable {
     /// Zero before the first sample.
     private var mean: UInt32 = 0
@@ -11,10 +11,10 @@ struct RoundTripEstimate: Hashable, Sendable {
     /// Nil before the first sample.
     var smoothed: Duration? { mean > 0 ? .microseconds(Int64(mean)) : nil }
 
-    /// How long to wait for an answer; nil before the first sample.
+    /// How long to wait for an acknowledgement; nil before the first sample.
     var timeout: Duration? { mean > 0 ? .microseconds(Int64(mean) + 4 * Int64(deviation)) : nil }
 
-    /// Takes note of one measured round trip. Longer ones than an hour, and none at all, count as such.
+    /// Adds a sample, clamped to between one microsecond and one hour.
     mutating func observe(_ roundTrip: Duration) {
         let sample = min(max(1, roundTrip.nanoseconds / 1_000), 3_600_000_000)
         guard mean > 0 else {

@@ -1,6 +1,7 @@
-/// Marks of those who suspect a member: the first one and as many confirmations as may shorten a suspicion. Further ones are not kept.
+/// The marks of the members that suspect a member: the first accuser, and as many confirmations as can shorten a suspicion. Further marks
+/// are dropped.
 ///
-/// Four numbers in place instead of an array: a packet of thousands of claims is then one piece of memory.
+/// The four marks are stored inline instead of in an array, so a packet with thousands of claims needs only one allocation.
 struct SuspicionMarks: Hashable, Sendable {
     static let limit = 4
 
@@ -14,7 +15,7 @@ struct SuspicionMarks: Hashable, Sendable {
 
     init() {}
 
-    /// Adds a mark; nothing happens when there are `limit` of them.
+    /// Adds a mark, unless there are already `limit` of them.
     mutating func append(_ mark: UInt32) {
         switch taken {
         case 0: first = mark

@@ -1,65 +1,66 @@
-/// What a node keeps while many members arrive at once: a cluster starts, a fleet is restarted, a region comes back.
+/// The state that a node keeps during a join storm, when many members arrive at once: a cluster starts, a fleet restarts, or a region
+/// returns.
 ///
-/// Gossip tells every node of every arrival some thirty times. In a crowd each node has a *link* to one member with a lesser actor instead,
-/// its parent, so that the links are a tree whatever the nodes know of each other. Two that link find the differences of their lists, and
-/// from then on each passes on what it learns elsewhere. So every arrival crosses every link once.
+/// Gossip would deliver every arrival to every node about thirty times. In a join storm each node instead keeps a *link* to one member with
+/// a lesser actor ID, its parent, so the links form a tree however much the nodes' views differ. Two nodes that link reconcile their member
+/// lists, and from then on each forwards what it learns elsewhere. Every arrival therefore crosses every link once.
 ///
-/// Nodes enter and leave this state each by itself. Who is not in it gossips what it learns; who is offers a link to those that gossip.
-/// What is lost with a link is found by the next link, or when lists are compared. Suspicions and departures always go by gossip, and so do
-/// objections wherever the suspicion was heard: they come when links break.
+/// Each node enters and leaves this mode independently. A node outside it gossips what it learns, and a node inside it offers a link to
+/// those that gossip. Updates lost with a link are recovered by the next link or list comparison. Suspicions and departures always travel
+/// by gossip, as do refutations wherever the suspicion was seen, because they occur when links break.
 struct Crowd: Sendable {
-    /// An arrival keeps a node busy for so long: more than five a second add up.
+    /// Each arrival adds this much busy time, so more than five per second accumulate.
     static let busyPerArrival = Duration.milliseconds(200)
-    /// Who is busy for so long, by twelve arrivals at once, is in a crowd.
+    /// A node with this much busy time, from twelve simultaneous arrivals, enters the mode.
     static let busyToEnter = busyPerArrival * 12
-    /// A crowd is over so long after its last arrival at the latest.
+    /// The mode ends at most this long after the last arrival.
     static let busyLimit = Duration.seconds(4)
-    /// A link that was not used for so long is given up, by the child first.
+    /// A link that is idle for this long expires, at the child first.
     static let linkLifetime = Duration.seconds(5)
     /// How long a child waits for its link to be granted.
     static let linkPatience = Duration.seconds(2)
-    /// Children of a node where all know each other, and the most that it takes.
+    /// The number of children per node when all views agree, and the maximum that a node accepts.
     static let fanout = 8
     static let childrenLimit = 48
-    /// Offers to those that gossip, in one period of gossip.
+    /// The maximum number of link offers per gossip period.
     static let offersLimit = 2
-    /// Arrivals that wait: in a crowd so many are passed on at once, outside one they are forgotten.
+    /// With this many pending arrivals, a node in the mode forwards them immediately, and any other node discards them.
     static let arrivalsLimit = 256
 
-    /// A member is alive that was not known to be, or not with this generation, incarnation or these attributes.
+    /// A member that is newly known to be alive, or has a new generation, incarnation or attributes.
     struct Arrival: Sendable {
         let place: MemberTable.Place
-        /// Who told it, and need not be told.
+        /// The member that reported the arrival, which need not be told about it.
         let informant: MemberTable.Place
     }
 
     struct Link: Sendable {
         let place: MemberTable.Place
-        /// A link is one between two runs.
+        /// A link belongs to one run of the peer.
         let peer: MemberRecord
         let isParent: Bool
         var isGranted = false
-        /// So many of `arrivals` were there when the link was made: the differences of the lists have them.
+        /// The number of `arrivals` when the link was created. The list reconciliation already covers those.
         var skipped: Int
         var expires: Instant
     }
 
     var isOn = false
     var busyUntil = Instant.zero
-    /// Not passed on yet; outside a crowd, those since the node is busy.
+    /// The arrivals not yet forwarded; outside the mode, those since the node became busy.
     var arrivals: [Arrival] = []
-    /// Arrivals since the node is busy.
+    /// The number of arrivals since the node became busy.
     var learnt = 0
-    /// The sender of the packet that is being read.
+    /// The sender of the packet that is being processed.
     var informant = MemberTable.own
     var links: [Link] = []
-    /// The last parent was lost or did not answer, so the next is drawn.
+    /// The last parent was lost or did not respond, so the next one is chosen at random.
     var hasLostParent = false
-    /// Who was asked for the differences of the lists and has not sent them, and until when that is waited for.
+    /// The peer whose list differences this node is waiting for, and the deadline.
     var awaited: (peer: ActorID, until: Instant)?
     var offers = 0
 
-    /// Other present members that are known to lack packed lists, and those of which nothing is known.
+    /// The number of other present members that do not support packed lists, and of those whose attributes are unknown.
     var plainMembers = 0
     var silentMembers = 0
 
@@ -69,7 +70,7 @@ struct Crowd: Sendable {
 
     func isWaiting(_ now: Instant) -> Bool { awaited.map { now < $0.until } ?? false }
 
-    /// Somebody arrived within the last second.
+    /// True if a member arrived within the last second.
     func isLively(_ now: Instant) -> Bool { isOn && busyUntil - now > Self.busyLimit - .seconds(1) }
 
     mutating func note(_ place: MemberTable.Place, now: Instant) {

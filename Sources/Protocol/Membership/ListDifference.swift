@@ -1,45 +1,46 @@
-/// What two members that both read packed lists say to find the entries in which their lists differ, and to send no others.
+/// The messages with which two members reconcile large member lists while sending only the entries that differ. Both must support packed
+/// lists.
 ///
-/// Each entry has a short *key*, a hash with a salt, and the first bits of the key name its *bucket*. One side sends a sum for each bucket,
-/// the other the keys of the buckets whose sums differ, the first the entries that were not among them and the keys that it does not have,
-/// and the other these. So one difference costs bytes in proportion to the root of the cluster's size. Nobody keeps anything in between,
-/// and what two equal keys hide is found by the next salt. Who knows few members begins with their keys.
+/// Each entry has a short *key*, a salted hash whose first bits select its *bucket*. A sends a checksum for each bucket. B replies with its
+/// keys in the buckets that differ. A sends the entries that B lacks and the keys that A lacks, and B sends those entries. One difference
+/// costs bytes in proportion to the square root of the cluster's size. Neither side keeps state between the steps, and a difference hidden
+/// by a key collision is found with the next salt. A node that knows few members starts with their keys.
 enum ListDifference {
-    /// With 24, two keys would be equal about once while 2,000 nodes start, and a member be missed until lists are compared again.
+    /// With 24 bits, two keys would collide about once while 2,000 nodes start, and a member would be missed until the next comparison.
     static let keyBits = 32
-    /// The most bits that name a bucket. A part of the wire format.
+    /// The maximum number of bucket bits. Part of the wire format.
     static let bucketBitsLimit = 12
-    /// Keys in one packet. A part of the wire format.
+    /// The maximum number of keys in a packet. Part of the wire format.
     static let keysLimit = 1 << 20
 
-    /// What a packet says of a link between sender and receiver: see `Crowd`.
+    /// Requests or grants a link between sender and receiver; see `JoinStorm`.
     enum Link: UInt8, Hashable, Sendable { case none, asked, granted }
 
     struct Summary: Hashable, Sendable {
         var link = Link.none
         var salt: UInt32
-        /// Of each bucket; their number is a power of two.
+        /// One checksum per bucket. The count is a power of two.
         var sums: [UInt16]
     }
 
     struct Keys: Hashable, Sendable {
         var link = Link.none
         var salt: UInt32
-        /// Whether each bucket is meant; their number is a power of two.
+        /// Which buckets the keys cover. The count is a power of two.
         var buckets: [Bool]
-        /// Of all the sender's entries in these, ascending.
+        /// The keys of all the sender's entries in those buckets, ascending.
         var keys: [UInt32]
     }
 
     struct Entries: Hashable, Sendable {
         var link = Link.none
         var salt: UInt32 = 0
-        /// Keys of the entries that the sender wants in return, ascending.
+        /// The keys of the entries that the sender wants in return, ascending.
         var wanted: [UInt32] = []
         var members = PackedMembers()
     }
 
-    /// The first bits are the key; the last ones go into the sum of the bucket.
+    /// The high bits are the key, and the low bits go into the bucket's checksum.
     ///
     /// - Parameter attributes: `MemberAttributes.digest`.
     static func hash(_ record: MemberRecord, incarnation: UInt64, attributes: UInt64, salt: UInt32) -> UInt64 {
@@ -117,20 +118,20 @@ extension ByteReader {
         return entries
     }
 
-    /// What a later build may mean by another number is no link here.
+    /// An unknown value from a newer release means no link.
     private mutating func readLink() throws(MalformedInput) -> ListDifference.Link {
         ListDifference.Link(rawValue: try readByte()) ?? .none
     }
 
     private mutating func readBucketCount() throws(MalformedInput) -> Int {
-        1 << (try readCount(limit: ListDifference.bucketBitsLimit, of: "the bits of a bucket"))
+        1 << (try readCount(limit: ListDifference.bucketBitsLimit, of: "bucket bits"))
     }
 
     private mutating func readAscendingKeys() throws(MalformedInput) -> [UInt32] {
         var keys: [UInt32] = []
         var last = 0
-        for _ in 0..<(try readCount(limit: min(remaining, ListDifference.keysLimit), of: "keys of members")) {
-            last += try readCount(limit: (1 << ListDifference.keyBits) - 1 - last, of: "the step to a key")
+        for _ in 0..<(try readCount(limit: min(remaining, ListDifference.keysLimit), of: "member keys")) {
+            last += try readCount(limit: (1 << ListDifference.keyBits) - 1 - last, of: "key delta")
             keys.append(UInt32(last))
         }
         return keys

@@ -1,12 +1,12 @@
-/// What members say about themselves, and how everybody learns it.
+/// How member attributes spread.
 ///
-/// Attributes belong to a run of a member: they never change within a generation, and a later generation replaces them. They ride on the
-/// news of a member that has just come, and on no other news. Whoever misses that, because the packet was lost or came through a build
-/// that knows no attributes, gets them with a member list, once a comparison shows that others know more; or from the member itself, which
-/// answers whoever introduces itself with its own.
+/// Attributes belong to one run of a member: they never change within a generation, and a later generation replaces them. They are attached
+/// only to the gossip about a member that has just joined. A node may miss that, because the packet was lost or passed through a release
+/// without attributes. It then gets them from a member list, once a comparison shows that a peer knows more, or from the member itself,
+/// which answers an introduction with its own attributes.
 extension Membership {
-    /// Takes note of attributes in a claim about the run that is known of. Of two that contradict each other the greater bytes win, so that
-    /// all agree until the member objects.
+    /// Records the attributes in a claim about the known run of a member. If two versions conflict, the greater bytes win, so that all
+    /// nodes agree until the member refutes them.
     mutating func learnAttributes(
         _ claim: MemberClaim, of place: MemberTable.Place, isNews: Bool, now: Instant, into outputs: inout [Output]
     ) {
@@ -34,7 +34,7 @@ extension Membership {
         }
     }
 
-    /// What an entry says of attributes once `claim` is believed: what an earlier run said counts no longer.
+    /// Sets an entry's attributes for an accepted claim. The attributes of an earlier run are discarded.
     mutating func renewAttributes(
         of entry: inout MemberTable.Entry, by claim: MemberClaim, isKnown: Bool, into outputs: inout [Output]
     ) {
@@ -49,38 +49,39 @@ extension Membership {
         clones.observe(learned, own: identity.record.actor)
     }
 
-    /// Nil, and counted, when nobody can read them: then the claim is as one without any.
+    /// Validates attributes. Invalid ones are counted as skipped, and the claim is treated as having none.
     private func sound(_ bytes: ArraySlice<UInt8>, into outputs: inout [Output]) -> MemberAttributes? {
         if let attributes = try? MemberAttributes(bytes: bytes) { return attributes }
         outputs.append(.measure(.skipped(.membership)))
         return nil
     }
 
-    /// Somebody says of this run of the node what it does not say itself.
+    /// True if a claim gives this run of the node attributes that it does not have.
     func contradictsAttributes(_ claim: MemberClaim) -> Bool {
         !claim.attributes.isEmpty && claim.attributes != identity.attributes.bytes[...]
             && (try? MemberAttributes(bytes: claim.attributes)) != nil
     }
 
-    /// What a member says of its process; nil when nothing is known of that.
+    /// The process run that a member advertises; nil if unknown.
     func life(of actor: ActorID) -> MemberLife? { members.place(of: actor).flatMap { attributes[members[$0].attributes].life } }
 
-    /// Bytes that attributes add to the news about a member.
+    /// The number of bytes that attributes add to the gossip update about a member.
     func attributesInNews(about place: MemberTable.Place) -> Int {
         guard saysAttributes(of: place) else { return 0 }
         let count = (place == MemberTable.own ? identity.attributes : attributes[members[place].attributes]).bytes.count
-        // Their length, and a second byte of the record's.
+        // Add their length prefix, and a second byte for the record's length.
         return count == 0 ? 0 : count + varintSize(UInt64(count)) + 1
     }
 
-    /// Nobody has objected to anything yet: the member is new to the cluster.
+    /// True while the member is new to the cluster: it has not refuted anything yet.
     private func saysAttributes(of place: MemberTable.Place) -> Bool {
         guard hasRoomForAttributes else { return false }
         if place == MemberTable.own { return identity.state == .alive && identity.incarnation == 0 }
         return members[place].state == .alive && members[place].incarnation == 0
     }
 
-    /// A datagram has room for its head and one piece of news, both with the longest attributes. Otherwise they travel in messages alone.
+    /// True if a datagram can hold its header and one update, both with maximal attributes. Otherwise attributes travel only in reliable
+    /// messages.
     var hasRoomForAttributes: Bool { limits.datagramBytes >= 2 * (MembershipPacket.headBytes + MemberAttributes.byteLimit + 2) }
 
     static func attributesElement(_ record: MemberRecord, _ attributes: MemberAttributes) -> Fingerprint {

@@ -1,21 +1,21 @@
-/// What becomes of news: which claim wins, and what changes when one does.
+/// Applies claims about members: decides which claim wins, and updates the state when one does.
 extension Membership {
-    /// Takes note of a claim that `sender` made. In a `wholesale` claim, a piece of a member list, "down" may be
-    /// much older than what is known here; it counts as a suspicion, so that the member is heard first. So does a rumour.
-    /// - Parameter known: the member's place, if that has been looked up; nil when it was not remembered then, or is not known.
+    /// Processes a claim from `sender`. A `wholesale` claim is part of a member list, in which "down" may be much older than what this node
+    /// knows. It is then treated as a suspicion, so that the member can refute it first. The same applies to a rumour (see `isRumour`).
+    /// - Parameter known: the member's place, if the caller has looked it up and found it.
     mutating func learn(
         _ claim: MemberClaim, about known: MemberTable.Place? = nil, by sender: ActorID, wholesale: Bool, now: Instant,
         into outputs: inout [Output]
     ) {
         guard let place = known ?? members.place(of: claim.record.actor) else {
-            // Nobody who is not there needs to be introduced. (And whoever was forgotten stays forgotten.)
+            // A departed member that is not tracked is not added, so a forgotten member stays forgotten.
             guard claim.state.isPresent else { return }
             guard members.remembered < limits.members else {
                 outputs.append(.measure(.dropped(.members)))
                 return
             }
-            // What the first list introduces, those who sent it spread already. Doing it too helps when many join together,
-            // as long as there is little of it.
+            // The sender of the first list is already gossiping its members. Gossiping them here too helps when many nodes join together,
+            // but only while there is no backlog.
             let isSpread = hasBacklog && wholesale && sender == firstInformant
             return adopt(claim, at: nil, isNews: !isSpread, now: now, into: &outputs)
         }
@@ -25,8 +25,8 @@ extension Membership {
         if claim.precedence == present {
             if claim.state == .suspect, confirm(claim.record.actor, by: claim.marks, now: now, into: &outputs) { return }
             guard claim.record.actor != sender else { return }
-            // Sending more than is needed is what beats loss. But a backlog is worth saving at, and so are suspicions: each is spread anew
-            // with every confirmation, and who misses one does nobody wrong.
+            // Redundant transmissions protect against loss, so hearing an update back normally does not count as sending it. It does count
+            // during a backlog, and for suspicions: each confirmation gossips them again, and missing one is harmless.
             if hasBacklog {
                 updates.heard(place, weight: hearingWeight)
             } else if claim.state == .suspect, bitWidth(members.count) > 7, claim.marks.count == suspicions[claim.record.actor]?.marks.count
@@ -55,16 +55,16 @@ extension Membership {
         if isRumour { hasten(claim.record.actor, into: &outputs) }
     }
 
-    /// Whether it is too early to believe that a member is down which is present here. In a cluster that is whole the suspicion was heard
-    /// of seconds before; where it was not, the news comes from the other side of a cut that has healed, or an objection is on its way.
+    /// True if it is too early to believe that a present member is down. In a connected cluster this node would have seen the suspicion
+    /// seconds earlier. If it did not, the claim comes from the other side of a healed partition, or a refutation is in flight.
     private func isRumour(about actor: ActorID, now: Instant) -> Bool {
         if configuration.mutants.contains(.rumourBelieved) { return false }
         guard let suspicion = suspicions[actor] else { return true }
         return now - suspicion.started < suspicionTimeout.shortest * suspicion.stretch / 2
     }
 
-    /// Makes a claim what this node believes. It must be about another member, and win over what is known in `place`; nil when the
-    /// member is not remembered.
+    /// Accepts a claim about another member. The claim must take precedence over the entry at `place`, which is nil if the member is not
+    /// tracked.
     mutating func adopt(
         _ claim: MemberClaim, at place: MemberTable.Place?, isNews: Bool = true, now: Instant, into outputs: inout [Output]
     ) {
@@ -91,7 +91,7 @@ extension Membership {
             attributesView += Membership.attributesElement(entry.record, attributes[entry.attributes])
             countBuild(entry.attributes, 1)
         }
-        // An objection has to reach all that heard the suspicion, and in time.
+        // A refutation must reach every node that saw the suspicion, and in time.
         let isObjection = former?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
         let known: MemberTable.Place
         if let place {
@@ -112,7 +112,8 @@ extension Membership {
         notify(claim, over: former, into: &outputs)
         let staysAlive = claim.state == .alive && wasPresent && former?.record == claim.record
         if staysAlive, isObjection { prober.noteRefutation(now: now) }
-        // Slow members fall behind, and catch up, at the same time. That is no crowd, whose links would drown those that are left.
+        // Slow members fall behind and recover at the same time. That must not count as a join storm, whose links would overload the
+        // remaining members.
         let isOfPace = staysAlive && (Pace.saysBehind(claim.incarnation) || Pace.saysBehind(former?.incarnation ?? 0))
         let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isObjection
         if isNews, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
@@ -134,14 +135,14 @@ extension Membership {
         }
     }
 
-    /// Objects to a claim about this node that is not older than what it says itself.
+    /// Refutes a claim about this node, unless the claim is older than the node's own state.
     mutating func learnAboutSelf(_ claim: MemberClaim, now: Instant, into outputs: inout [Output]) {
         if configuration.mutants.contains(.suspicionNeverRefuted), claim.state == .suspect { return }
         var generation = identity.record.generation
         var incarnation: UInt64
         clones.observe(claim, own: identity.record)
         if claim.record.generation > generation {
-            // Another run of this node was there after us: its database was restored from a backup, or copied.
+            // A later run has used this actor ID: the database was restored from a backup, or cloned.
             generation = claim.record.generation + 1
             incarnation = 0
         } else if claim.record.generation < generation {
@@ -161,9 +162,9 @@ extension Membership {
             generation += 1
             incarnation = 0
         }
-        // Nobody would read a higher one. Only forged claims lead here.
+        // Peers would reject a higher generation. Only forged claims lead here.
         guard generation <= MemberClaim.counterLimit else { return }
-        // To be suspected without reason is a sign that this node is too slow.
+        // A false suspicion suggests that this node is too slow.
         if claim.state > .alive { prober.adjustLocalHealth(by: 1) }
         changeIdentity(generation: generation, incarnation: incarnation)
         unseen.note(MemberTable.own, isUrgent: false, now: now)
@@ -187,7 +188,7 @@ extension Membership {
         members[MemberTable.own].incarnation = incarnation
     }
 
-    /// Drops members that have been gone for long enough, and looks again later.
+    /// Removes the members that departed long enough ago, and schedules the next check.
     mutating func forget(now: Instant, into outputs: inout [Output]) {
         let (configuration, goneSince) = (configuration, goneSince)
         let forgotten = members.forget { entry in

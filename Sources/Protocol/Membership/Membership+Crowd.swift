@@ -1,12 +1,13 @@
-/// Many members arrive at once: see `Crowd`.
+/// Enters and leaves the join storm mode, and maintains its links. See `JoinStorm`.
 extension Membership {
-    /// Links would leave out members of earlier builds. Of some members nothing is known for a moment in every cluster.
+    /// Links would bypass members of older releases. Some members with unknown attributes are tolerated, because every cluster briefly has
+    /// them.
     private var allowsCrowd: Bool {
         members.count > Self.smallCluster && hasPackedLists && crowd.plainMembers == 0
             && crowd.silentMembers * (crowd.isOn ? 2 : 4) <= members.count
     }
 
-    /// A present member has come (1) or gone (-1), or its attributes have.
+    /// Updates the counts of old and unknown members when a present member, or its attributes, are added (1) or removed (-1).
     mutating func countBuild(_ index: AttributePool.Index, _ change: Int) {
         if index == 0 {
             crowd.silentMembers += change
@@ -15,14 +16,14 @@ extension Membership {
         }
     }
 
-    /// Takes note of an arrival, and returns whether links pass it on, so that gossip need not.
+    /// Records an arrival, and returns true if links will forward it so that gossip need not.
     mutating func noteArrival(_ place: MemberTable.Place, now: Instant) -> Bool {
         guard isPacking else { return false }
         crowd.note(place, now: now)
         return crowd.isOn
     }
 
-    /// After each packet: a crowd may have begun, or a member has come that cannot take part.
+    /// Called after each packet, because a join storm may have begun, or a member without link support may have arrived.
     mutating func weighArrivals(now: Instant, into outputs: inout [Output]) {
         crowd.informant = MemberTable.own
         guard !crowd.arrivals.isEmpty else { return }
@@ -40,12 +41,12 @@ extension Membership {
         crowd.dropStaleLinks(among: members, now: now)
         crowd.isOn = true
         crowd.hasLostParent = false
-        // An incarnation above 0 may be an objection, which stays with gossip.
+        // An incarnation above 0 may be a refutation, which must still be gossiped.
         for arrival in crowd.arrivals where members[arrival.place].state == .alive && members[arrival.place].incarnation == 0 {
             updates.remove(arrival.place)
         }
         tendLinks(now: now, into: &outputs)
-        // Those below this node, and those that it has talked to, may never hear of the crowd otherwise.
+        // This node's children in the tree and its recent contacts might otherwise never learn of the join storm.
         let first = Crowd.fanout * members.insertionIndex(of: identity.record.actor) + 1
         var invited = (min(first, members.count)..<min(first + Crowd.fanout, members.count)).map { members.place(at: $0) }
         invited += prober.recentSenders.compactMap { members.place(of: $0) }.filter { !invited.contains($0) }
@@ -55,7 +56,8 @@ extension Membership {
         scheduleGossip(now: now, into: &outputs)
     }
 
-    /// Gossip has to make up for what it was not told. Where that is a small part of the list, comparisons do.
+    /// Leaves the mode early and gossips the arrivals that only links have carried. If they are a small part of the list, list comparisons
+    /// recover those already forwarded.
     private mutating func abandonCrowd(now: Instant, into outputs: inout [Output]) {
         let places = 2 * crowd.learnt >= members.count ? members.indices.map { members.place(at: $0) } : crowd.arrivals.map(\.place)
         crowd.isOn = false
@@ -64,12 +66,12 @@ extension Membership {
         for place in places where members[place].state == .alive { spread(place, now: now, into: &outputs) }
     }
 
-    /// Once in a period of gossip.
+    /// Called once per gossip period.
     mutating func tendCrowd(now: Instant, into outputs: inout [Output]) {
         guard crowd.isOn else {
             guard crowd.isAsking else { return }
             crowd.dropStaleLinks(among: members, now: now)
-            // The parent that an offer named does not answer.
+            // The parent named in an offer has not responded.
             guard !crowd.hasParent, let place = prober.recentSenders.first.flatMap({ members.place(of: $0) }), isLinkable(place) else {
                 return
             }
@@ -113,12 +115,12 @@ extension Membership {
         if let place = parent(of: identity.record.actor, isDrawn: crowd.hasLostParent) {
             return attach(to: place, now: now, into: &outputs)
         }
-        // The root of a tree. Whether there are other trees only those know who are in them.
+        // This node is the root of a tree. Only the members of other trees know whether there are any, so ask a random member.
         let place = members.place(at: gossipRandom.below(members.count))
         if isLinkable(place) { reconcile(with: members[place].record, now: now, into: &outputs) }
     }
 
-    /// A member with a lesser actor: the one that a heap of all members has above it, or any. Nil when there is none that can be linked to.
+    /// Chooses a linkable member with a lesser actor ID: the parent in a heap of all members, or a random one. Nil if there is none.
     private mutating func parent(of actor: ActorID, isDrawn: Bool) -> MemberTable.Place? {
         let rank = members.insertionIndex(of: actor)
         guard rank > 0 else { return nil }
@@ -137,7 +139,7 @@ extension Membership {
 
     // MARK: Offers
 
-    /// Who gossips of arrivals is not in the crowd, and hears of no more of them unless it links.
+    /// Offers a link to a peer that gossips arrivals. Such a peer is not in the mode, and would miss further arrivals without a link.
     mutating func offerLink(to peer: MemberRecord, whoTold claims: [MemberClaim], into outputs: inout [Output]) {
         guard crowd.isOn, crowd.offers < Crowd.offersLimit, claims.count(where: { $0.state == .alive }) >= 2, tellsDifferences(to: peer),
             !crowd.links.contains(where: { $0.peer == peer })
@@ -146,18 +148,19 @@ extension Membership {
         offer(to: peer, isCrowd: true, into: &outputs)
     }
 
-    /// In a crowd an offer names a parent. A list from anybody else would reach the parent twice: from its own parent, and from this child.
+    /// During a join storm an offer names a parent. A list from any other member would reach that parent twice: from its own parent, and
+    /// from this child.
     mutating func offer(to peer: MemberRecord, isCrowd: Bool, into outputs: inout [Output]) {
         let parent = crowd.isOn ? parent(of: peer.actor, isDrawn: false) : nil
         sendAlone(.offer(isCrowd: isCrowd), to: peer, naming: parent, into: &outputs)
     }
 
-    /// One offer is taken at a time: who has announced itself to three members wants the list once.
+    /// Accepts one offer at a time, because a node that announced itself to three members needs the list only once.
     mutating func offered(by peer: MemberRecord, isCrowd: Bool, naming claims: [MemberClaim], now: Instant, into outputs: inout [Output]) {
         guard !crowd.isWaiting(now) else { return }
         crowd.dropStaleLinks(among: members, now: now)
         guard !crowd.isOn, !crowd.hasParent else {
-            // Late answers to the first announcements have nothing that the parent does not send.
+            // Late replies to the first announcements have nothing that the parent does not send anyway.
             if !isCrowd, !(isIntroducing && crowd.hasParent) { reconcile(with: peer, now: now, into: &outputs) }
             return
         }

@@ -1,19 +1,20 @@
-/// Lists of large clusters: only what differs travels, and it travels packed. See `ListDifference`.
+/// Reconciles the member lists of large clusters by sending only the differences, in packed form. See `ListDifference`.
 extension Membership {
-    /// A list of up to so many members is about one datagram: it is sent whole, and all news of them goes by gossip.
+    /// Up to this many members, the list fits in about one datagram. It is then sent whole, and all updates travel by gossip.
     static let smallCluster = 24
-    /// Up to so many keys are sent at once: a summary would save less than its round trip costs.
+    /// Up to this many keys are sent directly, because a summary would save less than its round trip costs.
     private static let keysWithoutSummary = 256
-    /// Members that one list may say to be down which are present here. After a long cut each side says it of the whole other one, in
-    /// hundreds of comparisons at a time; each asks a few, and their objections reach everybody.
+    /// The maximum number of present members that are questioned because one list reports them as down. After a long partition each side
+    /// reports the whole other side as down, in hundreds of concurrent comparisons. Each comparison questions a few members, and their
+    /// refutations reach all nodes.
     static let doubtsAtOnce = 64
-    /// How long a node that has asked for a list asks nobody else for one.
+    /// How long a node that has requested a list waits before it asks another peer.
     private static let listPatience = Duration.seconds(1)
 
-    /// Whether this node has packed lists, and its messages have room for all its keys.
+    /// True if this node supports packed lists and all its keys fit in one message.
     var hasPackedLists: Bool { isPacking && 5 * members.count + 2_048 <= limits.messageBytes }
 
-    /// Whether it is both possible and worth it to tell a member the differences instead of the list.
+    /// True if sending a member the differences instead of the list is both possible and worthwhile.
     func tellsDifferences(to peer: MemberRecord) -> Bool {
         guard members.remembered > Self.smallCluster, hasPackedLists, let place = members.place(of: peer.actor) else { return false }
         return members[place].record == peer && readsPackedLists(place)
@@ -23,7 +24,7 @@ extension Membership {
         attributes.traits[Int(members[place].attributes)].features.contains(.packedLists)
     }
 
-    /// Of the present members, in their order.
+    /// The hashes of the present members, in their order.
     private func hashes(salt: UInt32) -> [UInt64] {
         let own = identity.attributes.digest
         return members.indices.map { position in
@@ -36,7 +37,7 @@ extension Membership {
 
     // MARK: The steps
 
-    /// Begins to find the differences with a member.
+    /// Starts reconciling the member list with a peer's.
     mutating func reconcile(with peer: MemberRecord, link: ListDifference.Link = .none, now: Instant, into outputs: inout [Output]) {
         crowd.awaited = (peer.actor, now + Self.listPatience)
         let salt = UInt32(truncatingIfNeeded: gossipRandom.next())
@@ -77,13 +78,13 @@ extension Membership {
         sendEntries(lacking, to: peer, link: link, salt: theirs.salt, wanted: wanted, into: &outputs)
     }
 
-    /// Takes in what a packet of entries has, packed and as items, and answers it.
+    /// Processes the packed entries and the items of an `entries` packet, and replies to it.
     mutating func learn(
         _ entries: ListDifference.Entries, and items: [MemberClaim], from peer: MemberRecord, now: Instant, into outputs: inout [Output]
     ) {
         _ = crowd.linkReceived(entries.link, from: peer, among: members, now: now)
         if crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
-        // Those of which the sender has not heard that they are gone: its keys cannot show it.
+        // Departed members that the sender still considers present. Its keys cannot reveal this.
         var gone: [MemberTable.Place] = []
         var doubts = 0
         for index in 0..<(entries.members.rows.count + items.count) {
@@ -111,15 +112,15 @@ extension Membership {
         sendEntries(answer, to: peer, into: &outputs)
     }
 
-    /// All that have left, and `doubtsAtOnce` of those that are down.
+    /// Selects all members that have left, and up to `questionedLimit` of those that are down.
     private mutating func corrections(among gone: [MemberTable.Place]) -> [MemberTable.Place] {
         var down = gone.filter { members[$0].state == .down }
         if down.count > Self.doubtsAtOnce { gossipRandom.shuffle(&down) }
         return gone.filter { members[$0].state == .left } + down.prefix(Self.doubtsAtOnce)
     }
 
-    /// A list says that a member is down which is present here. That may be long over, so the member is asked, and nobody else hears of it
-    /// unless it is silent. Returns whether it was asked.
+    /// Handles a list that reports a present member as down. That may be long out of date, so this node asks the member directly and
+    /// gossips the suspicion only if it stays silent. Returns whether the member was asked.
     private mutating func question(
         _ claim: MemberClaim, at place: MemberTable.Place, by sender: ActorID, now: Instant, into outputs: inout [Output]
     ) -> Bool {
@@ -135,7 +136,7 @@ extension Membership {
 
     // MARK: Out
 
-    /// Sends a message without news, but for what is held against the receiver, and a claim about the member that is `named`.
+    /// Sends a reliable message without gossip updates, except for any claim against the receiver and a claim about the `named` member.
     mutating func sendAlone(
         _ body: MembershipPacket.Body, to peer: MemberRecord, naming named: MemberTable.Place? = nil, into outputs: inout [Output]
     ) {
@@ -145,14 +146,14 @@ extension Membership {
         emit(writer.bytes, to: peer.address, reliably: true, into: &outputs)
     }
 
-    /// Sends what is known of some members, in as many messages as it takes, and at least one. Those that are alive must ascend by actor.
+    /// Sends the entries of some members, in one or more messages. The alive ones must be in ascending order of actor.
     mutating func sendEntries(
         _ places: [MemberTable.Place], to peer: MemberRecord, link: ListDifference.Link = .none, salt: UInt32 = 0, wanted: [UInt32] = [],
         introducing: Bool = true, into outputs: inout [Output]
     ) {
         let limit = min(chaos.point(.listSplit) ? 1_024 : configuration.listMessageBytes, limits.messageBytes) + prefix.count
         var entries = ListDifference.Entries(link: link, salt: salt, wanted: wanted)
-        // The head of the packet tells of this node.
+        // The packet header already describes this node.
         var pieces = [places.filter { $0 != MemberTable.own }[...]]
         while let piece = pieces.popLast() {
             let bytes = piece.count <= PackedMembers.countLimit ? encode(piece, in: entries, introducing: introducing) : nil
@@ -168,7 +169,7 @@ extension Membership {
     private func encode(_ places: ArraySlice<MemberTable.Place>, in empty: ListDifference.Entries, introducing: Bool) -> [UInt8] {
         var entries = empty
         var items: [MemberClaim] = []
-        // By the index in the pool: the index in the packet, plus one.
+        // Maps an index in the pool to the index in the packet, plus one.
         var indices = [UInt16](repeating: 0, count: places.isEmpty ? 0 : attributes.digests.count)
         entries.members.rows.reserveCapacity(places.count)
         for place in places {
@@ -191,7 +192,7 @@ extension Membership {
 }
 
 extension [UInt32] {
-    /// Where a key stands first among ascending ones.
+    /// The first index of a key in the ascending array.
     fileprivate func position(ofKey key: UInt32) -> Int? {
         let index = partitioningIndex { $0 >= key }
         return index < count && self[index] == key ? index : nil

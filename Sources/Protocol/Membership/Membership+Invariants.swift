@@ -1,8 +1,8 @@
 extension Membership {
-    /// Traps with a sentence when a state that must never occur has occurred.
+    /// Traps if an invariant is violated.
     ///
-    /// Meant to be called after every event in simulation: it looks at the counts and at a window of some members that
-    /// moves on from event to event. Small clusters are checked whole.
+    /// The simulator calls this after every event, so it checks only the counts and a window of members that moves from event to event.
+    /// Small clusters are checked completely.
     public func checkInvariants() {
         checkCounts()
         let window = 16
@@ -14,7 +14,7 @@ extension Membership {
         }
     }
 
-    /// Everything, in time proportional to the members.
+    /// Checks all invariants. O(members).
     func checkEverything() {
         checkCounts()
         members.checkInvariants()
@@ -22,54 +22,54 @@ extension Membership {
         var sum = Fingerprint.zero
         var attributesSum = Fingerprint.zero
         for record in members {
-            guard let member = member(record.actor) else { preconditionFailure("a present member is not known") }
+            guard let member = member(record.actor) else { preconditionFailure("a present member must be tracked") }
             sum += Membership.viewElement(record, incarnation: member.incarnation)
             attributesSum += Membership.attributesElement(record, member.attributes)
         }
-        precondition(sum == view, "the sum of the view is not that of its members")
-        precondition(attributesSum == attributesView, "the sum of the attributes is not that of the members")
+        precondition(sum == view, "the view digest must equal the sum over the present members")
+        precondition(attributesSum == attributesView, "the attributes digest must equal the sum over the present members")
         let members = members
         let places = members.indices.map { members.place(at: $0) }
         precondition(
             prober.order.members.sorted() == places.filter { $0 != MemberTable.own }.sorted(),
-            "the members to probe are not the members that are present")
+            "the probe order must contain exactly the other present members")
         let suspects = places.count(where: { members[$0].state == .suspect })
-        precondition(suspects == suspicions.count, "there are as many suspicions as suspects")
-        precondition(goneSince.count == members.departed.count, "exactly the departed are gone since some time")
+        precondition(suspects == suspicions.count, "the number of suspicions must equal the number of suspects")
+        precondition(goneSince.count == members.departed.count, "exactly the departed members must have a departure time")
         let others = places.filter { $0 != MemberTable.own }
         let silent = others.count(where: { members[$0].attributes == 0 })
         precondition(
             silent == crowd.silentMembers && others.count(where: { !readsPackedLists($0) }) == silent + crowd.plainMembers,
-            "the members of earlier builds are miscounted")
+            "the counts of old and unknown members must match the table")
     }
 
     private func checkCounts() {
         precondition(members.remembered == members.count + members.departed.count, "every member is present or departed")
-        precondition(prober.order.members.count == members.count - 1, "exactly the present members are probed")
-        precondition(prober.order.position <= prober.order.members.count, "the probe round stands behind its end")
-        precondition(suspicions.count < members.count, "only present members are suspected")
-        precondition(updates.count <= members.remembered, "news is spread of nobody")
-        precondition(members.remembered <= max(limits.members, 1), "more members are remembered than the limit says")
-        precondition(relays.count <= limits.relayedProbes, "more probes are relayed than the limit says")
-        precondition(crowd.links.count <= Crowd.childrenLimit + 1, "there are more links than the limit says")
-        precondition(crowd.arrivals.count <= Crowd.arrivalsLimit, "more arrivals wait than the limit says")
-        precondition(!crowd.isOn || isGossipScheduled || phase != .running, "nobody looks after the crowd")
-        precondition((0...configuration.healthCap).contains(prober.localHealth), "the doubt in the own health is out of its bounds")
-        precondition((identity.state == .left) == (phase == .left), "whoever left is in the phase of having left")
+        precondition(prober.order.members.count == members.count - 1, "the probe order must have one entry per other present member")
+        precondition(prober.order.position <= prober.order.members.count, "the probe position must not exceed the probe order")
+        precondition(suspicions.count < members.count, "only present members may be suspected")
+        precondition(updates.count <= members.remembered, "pending updates must be about tracked members")
+        precondition(members.remembered <= max(limits.members, 1), "the number of members exceeds its limit")
+        precondition(relays.count <= limits.relayedProbes, "the number of relayed probes exceeds its limit")
+        precondition(crowd.links.count <= Crowd.childrenLimit + 1, "the number of links exceeds its limit")
+        precondition(crowd.arrivals.count <= Crowd.arrivalsLimit, "the number of pending arrivals exceeds its limit")
+        precondition(!crowd.isOn || isGossipScheduled || phase != .running, "a join storm must have a gossip timer")
+        precondition((0...configuration.healthCap).contains(prober.localHealth), "the local health multiplier is out of range")
+        precondition((identity.state == .left) == (phase == .left), "the node's state and phase must agree on whether it has left")
     }
 
     private func checkMembers(_ indices: Range<Int>) {
         for index in indices {
             let place = members.place(at: index)
             let entry = members[place]
-            if index > 0 { precondition(members[index - 1].actor < entry.record.actor, "the present members are not in order") }
+            if index > 0 { precondition(members[index - 1].actor < entry.record.actor, "the present members must be in ascending order") }
             if place == MemberTable.own {
-                precondition(entry.record == identity.record, "this node's record among the members is not its identity")
+                precondition(entry.record == identity.record, "this node's entry must match its identity")
                 continue
             }
-            precondition(entry.state.isPresent, "a member is present and departed at once")
+            precondition(entry.state.isPresent, "a member in the present list must be alive or suspect")
             precondition(
-                (entry.state == .suspect) == (suspicions[entry.record.actor] != nil), "exactly the suspects have a suspicion")
+                (entry.state == .suspect) == (suspicions[entry.record.actor] != nil), "exactly the suspects must have a suspicion")
         }
     }
 }

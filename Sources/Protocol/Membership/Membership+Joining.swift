@@ -1,6 +1,6 @@
-/// Coming and going: the first contact, the ways in which parted halves find each other, the farewell.
+/// Starting, joining, exchanging member lists, leaving gracefully and rejoining.
 extension Membership {
-    /// Starts all periods. Each first one is drawn, so that nodes that start together do not stay in step.
+    /// Starts all timers. The first intervals are random, so that nodes that start together do not stay synchronised.
     mutating func begin(now: Instant, into outputs: inout [Output]) {
         phase = .running
         life += 1
@@ -13,7 +13,7 @@ extension Membership {
         outputs.append(.schedule(.probe(life: life), at: prober.periodEnd))
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         outputs.append(.schedule(.forget(life: life), at: now + forgetPeriod))
-        // It may have fired while this node had left.
+        // The timer may have fired while this node had left.
         if suspicions.sharedTimer != nil { rescheduleSharedTimer(notBefore: now, into: &outputs) }
         announcePeriodPassed(now: now, into: &outputs)
     }
@@ -26,10 +26,10 @@ extension Membership {
         outputs.append(.schedule(.announce(life: announceLife), at: now + delay))
     }
 
-    /// Tells the timer of announcements that counts from stale ones.
+    /// Identifies the current announcement timer, so that stale ones are ignored.
     var announceLife: UInt64 { life + discovery.backoffResets }
 
-    /// A copy of this node has answered: it will soon be somebody whom this one can join, so the long pauses begin anew with short ones.
+    /// A clone of this node has responded. It will soon have its own actor ID and can then be joined, so the backoff restarts.
     mutating func hastenJoining(now: Instant, into outputs: inout [Output]) {
         guard members.remembered == 1, discovery.resetBackoff() else { return }
         outputs.append(.schedule(.announce(life: announceLife), at: now + configuration.joinRetryFloor))
@@ -44,24 +44,24 @@ extension Membership {
         }
     }
 
-    /// Members that should be there and are not, in no order that matters: they are down, or were known to an earlier run alone.
+    /// The expected members that are missing, in no particular order: those that are down, and those known only from an earlier run.
     var absent: [MemberRecord] {
         members.departed.compactMap { members[$0].state == .down ? members[$0].record : nil } + unheard
     }
 
-    /// Members of an earlier run that were not heard of in this one.
+    /// The members of an earlier run that have not been seen in this one.
     var unheard: [MemberRecord] { discovery.unheard(among: members) }
 
     // MARK: Lists
 
-    /// Sends everything that is known of the members, in as many messages as it takes. An answer is wanted to the last.
+    /// Sends the whole member list, in as many messages as needed. Only the last one asks for an answer.
     mutating func sendList(to address: Address, wantsAnswer: Bool, withAttributes: Bool, into outputs: inout [Output]) {
         let bytes = chaos.point(.listSplit) ? 1_024 : configuration.listMessageBytes
         let limit = min(bytes, limits.messageBytes) + prefix.count
         let body = MembershipPacket.Body.list(wantsAnswer: false, attributes: attributesView)
         let expected = 160 + (withAttributes ? 80 : 48) * members.remembered
         var writer = packet(body, withAttributes: withAttributes, capacity: min(limit, expected))
-        // Before the sum of the attributes stands whether an answer is wanted. Only the last piece knows that it is the last.
+        // The `wantsAnswer` byte precedes the 16-byte attributes digest. It is patched once the last message is known.
         let head = writer.count
         let answerMark = head - 17
         for index in 0..<(members.count + members.departed.count) {
@@ -78,7 +78,7 @@ extension Membership {
         emit(writer.bytes, to: address, reliably: true, into: &outputs)
     }
 
-    /// Compares lists with one random member, so that what gossip missed is repaired.
+    /// Compares member lists with one random peer, to repair what gossip missed.
     mutating func exchange(now: Instant, into outputs: inout [Output]) {
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         isIntroducing = false
@@ -94,7 +94,7 @@ extension Membership {
 
     // MARK: Leaving and returning
 
-    /// Says goodbye to some members, who tell the rest, and falls silent.
+    /// Leaves gracefully: tells a few members, which gossip the departure, and then stops sending.
     mutating func leave(now: Instant, into outputs: inout [Output]) {
         if phase == .running {
             identity.state = .left
@@ -111,9 +111,9 @@ extension Membership {
         outputs.append(.notify(.left))
     }
 
-    /// Takes a new generation, which overrides whatever the cluster believes of this node, and joins again.
+    /// Takes a new generation, which overrides whatever the cluster believes about this node, and joins again.
     ///
-    /// - Parameter address: where others reach this node from now on; nil: where they did.
+    /// - Parameter address: the node's new address; nil if it is unchanged.
     mutating func rejoin(from address: Address? = nil, now: Instant, into outputs: inout [Output]) {
         guard identity.record.generation < MemberClaim.counterLimit else { return }
         identity.state = .alive
@@ -121,7 +121,7 @@ extension Membership {
         relays.removeAll()
         begin(now: now, into: &outputs)
         spread(MemberTable.own, now: now, into: &outputs)
-        // Those it remembers tell what it missed.
+        // The members that this node still knows will send what it has missed.
         for peer in pick(configuration.joinFanout) { send(.announce, to: peer.address, introducing: true, into: &outputs) }
     }
 }

@@ -1,11 +1,11 @@
 /// Advertises, through the incarnation, what `Pace` finds, and spares other members that are behind.
 extension Membership {
-    /// In a smaller cluster gossip is over before anybody is far behind.
+    /// In a small cluster, a gossip storm ends before any node falls far behind.
     var isLarge: Bool { members.count > Self.smallCluster }
 
     var isBehind: Bool { isLarge && Pace.saysBehind(identity.incarnation) }
 
-    /// The incarnation with which to object to `incarnation`.
+    /// The incarnation with which to refute a claim that has `incarnation`.
     func incarnation(after incarnation: UInt64) -> UInt64 {
         isLarge ? pace.incarnation(after: incarnation) : incarnation + 1
     }
@@ -30,7 +30,8 @@ extension Membership {
         spread(MemberTable.own, now: now, into: &outputs)
     }
 
-    /// The position of a present member, drawn. One that is behind is mostly passed over, once: where all are, none gets more than another.
+    /// Picks the position of a random present member. A member that is behind is usually skipped, but only once, so the choice stays
+    /// uniform if all members are behind.
     mutating func drawPosition() -> Int {
         let position = gossipRandom.below(members.count)
         guard isLarge, Pace.saysBehind(members[members.place(at: position)].incarnation), gossipRandom.below(Pace.share) > 0 else {

@@ -1,4 +1,4 @@
-/// Packets in and out: what every packet has in common, and who deals with what is special.
+/// Receives and dispatches membership packets, and sends packets with piggybacked gossip updates.
 extension Membership {
     mutating func receive(
         _ bytes: ArraySlice<UInt8>, from source: Address, reliably: Bool, now: Instant, into outputs: inout [Output]
@@ -16,10 +16,10 @@ extension Membership {
         let present = MemberClaim(
             record: packet.sender, incarnation: packet.incarnation, state: .alive, attributes: packet.attributes)
         guard sender != identity.record.actor else {
-            // An echo of our own packet says nothing new. A copy of our database, or our former life, does.
+            // An echo of our own packet is harmless. A packet from a clone or from an earlier run may need to be refuted.
             learnAboutSelf(present, now: now, into: &outputs)
             if packet.sender.address != identity.record.address { hastenJoining(now: now, into: &outputs) }
-            // A copy that joins through this node may know nobody else who could tell it that it is one.
+            // A clone that joins through this node may know no other member that could tell it that it is a clone.
             if case .announce = packet.body, packet.sender.address != identity.record.address {
                 send(.gossip, to: packet.sender.address, reliably: true, introducing: true, into: &outputs)
             }
@@ -47,12 +47,12 @@ extension Membership {
         weighArrivals(now: now, into: &outputs)
         answer(packet, reliably: reliably, now: now, into: &outputs)
         if case .announce = packet.body, source != packet.sender.address { noteMisplaced(packet.sender, at: source) }
-        // Who accuses us must hear the objection, whatever becomes of the gossip.
+        // The accuser must receive the refutation even if the gossip is lost.
         if incarnation != identity.incarnation { send(.gossip, to: packet.sender.address, reliably: true, into: &outputs) }
     }
 
-    /// Whether a packet is of a member that is down here, or was written before its sender's last objection. When a cut heals, messages
-    /// arrive that have waited all the time, and accuse everybody on this side. In a large cluster spreading that would be a storm.
+    /// True if a packet's sender is down here, or the packet predates the sender's last refutation. When a partition heals, messages that
+    /// were queued all along arrive and accuse every member on this side. In a large cluster, gossiping those claims would cause a storm.
     private func comesFromAfar(_ packet: MembershipPacket) -> Bool {
         guard members.remembered > Self.smallCluster, !packet.claims.isEmpty, let place = members.place(of: packet.sender.actor) else {
             return false
@@ -66,7 +66,7 @@ extension Membership {
         switch packet.body {
         case .ping(let sequence, let target, let digest):
             outputs.append(.digestHeard(from: sender.actor, digest))
-            // Whoever holds the address of another one must not answer for it.
+            // A node that has taken over another member's address must not acknowledge pings for that member.
             guard target == identity.record.actor else { return tellIfDown(sender, into: &outputs) }
             if chaos.point(.answerWithheld) { return }
             let body = MembershipPacket.Body.acknowledgement(sequence: sequence, subject: target, digest: self.digest)
@@ -86,7 +86,7 @@ extension Membership {
             offerLink(to: sender, whoTold: packet.claims, into: &outputs)
             tellIfDown(sender, into: &outputs)
         case .announce:
-            // What it says now counts: a former build that was put back with its database has the generation of the later one.
+            // Trust the packet's own attributes: an older release restored with its database has the same generation as the newer one had.
             let isPacking = (try? MemberAttributes(bytes: packet.attributes))?.features.contains(.packedLists) ?? false
             if isPacking, tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: false, withAttributes: true, into: &outputs)
@@ -118,20 +118,21 @@ extension Membership {
         }
     }
 
-    /// Answers go to the address that a member tells. Where another one is there, it hears nothing and cannot know why.
+    /// Replies go to the address that a member advertises. If another member has that address, the sender gets no replies and cannot tell
+    /// why.
     private mutating func noteMisplaced(_ sender: MemberRecord, at source: Address) {
         guard let holder = members.first(where: { $0.address == sender.address && $0.actor != sender.actor }) else { return }
         misplaced = (source, AddressNotice(address: sender.address, holder: holder.actor))
     }
 
-    /// Whoever is alive and believed to be down must hear of it, so that it can object.
+    /// Tells a sender that is considered down about it, so that it can refute the claim.
     private mutating func tellIfDown(_ sender: MemberRecord, into outputs: inout [Output]) {
         guard !members.departed.isEmpty, let place = members.place(of: sender.actor), members[place].state == .down else { return }
         send(.gossip, to: sender.address, about: place, into: &outputs)
     }
 
-    /// Whoever goes on although the cluster knows a life of it at another address, and no older one, must hear of that: its database has a
-    /// copy. Lists of members do not show it while both say the same generation: they are compared without addresses.
+    /// Tells a sender that the cluster knows its actor at another address, with the same or a newer generation, which means that its
+    /// database has a clone. List comparisons do not reveal this while the generations are equal, because they ignore addresses.
     private mutating func tellIfReplaced(_ sender: MemberRecord, into outputs: inout [Output]) {
         guard let place = members.place(of: sender.actor) else { return }
         let known = members[place].record
@@ -143,9 +144,9 @@ extension Membership {
 
     // MARK: Out
 
-    /// Sends one packet, with as much pending news as fits a datagram (or `bulk` bytes). When `subject` is under suspicion
-    /// or gone, that comes first, whether it is pending or not: Lifeguard's buddy. The node says its attributes when it is
-    /// `introducing` itself to the receiver, and to everybody while it is fresh.
+    /// Sends one packet with as many pending updates as fit in a datagram, or in `bulk` bytes. If `subject` is suspect or departed, that
+    /// claim comes first even if it is not pending (Lifeguard's buddy system). The node includes its attributes when it is `introducing`
+    /// itself to the receiver, and in all packets shortly after it starts.
     mutating func send(
         _ body: MembershipPacket.Body, to address: Address, about subject: ActorID, reliably: Bool = false, introducing: Bool = false,
         into outputs: inout [Output]
@@ -171,7 +172,7 @@ extension Membership {
         emit(writer.bytes, to: address, reliably: reliably, into: &outputs)
     }
 
-    /// A writer that holds the prefix and everything of a packet but its items.
+    /// Returns a writer that holds the prefix and the whole packet except for its items.
     func packet(_ body: MembershipPacket.Body, withAttributes: Bool, capacity: Int) -> ByteWriter {
         var writer = ByteWriter(capacity: prefix.count + capacity)
         writer.write(contentsOf: prefix)
@@ -189,7 +190,7 @@ extension Membership {
         place == MemberTable.own ? identity.state : members[place].state
     }
 
-    /// What this node says about a member.
+    /// This node's current claim about a member.
     func claim(about place: MemberTable.Place, withAttributes: Bool = false) -> MemberClaim {
         if place == MemberTable.own {
             return MemberClaim(
@@ -205,22 +206,22 @@ extension Membership {
 
     // MARK: Gossip
 
-    /// How often one piece of news is sent: lambda * ceil(log2(n + 1)).
+    /// How often each update is sent: lambda * ceil(log2(n + 1)).
     private var transmissionLimit: Int { configuration.transmissionFactor * bitWidth(members.count) }
 
-    /// How many of them are worth packets of their own in a large cluster.
+    /// How many of those transmissions justify dedicated gossip packets in a large cluster.
     private var eagerLimit: Int { max(15, bitWidth(members.count) + 4) }
 
-    /// With how many of them the attributes of a new member go. Sending news log2(n) times each reaches nearly everybody; the rest of the
-    /// sendings are against loss and for those who come late, and there lists make up for it. A node that has just started
-    /// may be in a crowd without knowing it, where a member that comes without attributes would cross every link twice.
+    /// How many transmissions carry a new member's attributes. The first log2(n) reach nearly all nodes; the rest guard against loss and
+    /// serve latecomers, and list comparisons cover those cases. A node that has just started always includes them: it may be in a join
+    /// storm without knowing it, and a member without attributes would cross every link twice.
     private var tellingLimit: Int { isPacking && isIntroducing ? transmissionLimit : (transmissionLimit + 2) / 3 }
 
-    /// How many sendings it counts for to hear from others what is being sent. Hearing it a few times shows that nearly everybody has
-    /// it; the few that have not are found when lists are compared.
+    /// How many transmissions it counts as when a pending update is heard from a peer. Hearing it a few times shows that nearly all nodes
+    /// have it; list comparisons reach the rest.
     var hearingWeight: Int { max(2, transmissionLimit / 6) }
 
-    /// There is news about a member. It goes out with the next packets, and with gossip of its own.
+    /// Queues an update about a member. It is piggybacked on the next packets and sent in gossip rounds.
     mutating func spread(_ place: MemberTable.Place, now: Instant, into outputs: inout [Output]) {
         updates.add(place, size: claim(about: place).encodedSize, attributes: attributesInNews(about: place))
         scheduleGossip(now: now, into: &outputs)
@@ -228,7 +229,7 @@ extension Membership {
 
     mutating func scheduleGossip(now: Instant, into outputs: inout [Output]) {
         guard !isGossipScheduled, phase == .running else { return }
-        // A random start keeps the members from gossiping in step.
+        // A random start keeps the members' gossip rounds from synchronising.
         let delay = timingRandom.duration(in: .zero...configuration.gossipPeriod)
         scheduleGossip(at: now + delay, into: &outputs)
     }
@@ -239,13 +240,13 @@ extension Membership {
         outputs.append(.schedule(.gossip(life: life), at: time))
     }
 
-    /// Whether there is news that is worth packets of its own. In a large cluster the first sendings reach all but a few in a million;
-    /// the others ride on probes, which costs nobody an event and reaches those that are spared.
+    /// True if some update justifies dedicated packets. In a large cluster the first transmissions reach all but a few nodes in a million.
+    /// The remaining ones are piggybacked on probes, which costs no extra event and reaches the members that are behind.
     private var hasFreshNews: Bool {
         isLarge && !hasBacklog ? updates.hasNews(sentLessThan: eagerLimit) : !updates.isEmpty
     }
 
-    /// Much came or went at once: more news is pending than two datagrams take.
+    /// True if more updates are pending than fit in two datagrams, as after many joins or departures.
     var hasBacklog: Bool { updates.bytes > 2 * limits.datagramBytes }
 
     mutating func gossip(now: Instant, into outputs: inout [Output]) {
@@ -254,22 +255,22 @@ extension Membership {
         if chaos.point(.gossipLate) { return scheduleGossip(at: now + configuration.gossipPeriod, into: &outputs) }
         tendCrowd(now: now, into: &outputs)
         let peers = pick(configuration.gossipFanout)
-        // Alone there is nobody to tell; whoever joins is sent the whole list.
+        // A node without peers drops its updates, because a joining node gets the whole list.
         if peers.isEmpty { updates.removeAll() }
-        // A backlog, after many came or went at once, would take long to drain by datagrams. A quarter of it at a time, so
-        // that what others send meanwhile is noticed.
+        // Datagrams would take long to drain a backlog, so it is sent in reliable messages. Each takes a quarter, so that updates heard
+        // from peers in the meantime still count.
         let isBacklog = hasBacklog
         let bulk = isBacklog ? min(configuration.listMessageBytes, limits.messageBytes, updates.bytes) / 4 : 0
         for peer in peers where hasFreshNews {
             send(.gossip, to: peer.address, reliably: isBacklog, bulk: bulk, into: &outputs)
         }
         guard !isGossipScheduled, hasFreshNews || crowd.isOn || crowd.isAsking else { return }
-        // Who is behind leaves it to the others, but for its own news.
+        // A node that is behind leaves most gossip to others, except for updates about itself.
         let isResting = isBehind && !crowd.isOn && !updates.contains(MemberTable.own)
         scheduleGossip(at: now + configuration.gossipPeriod * (isResting ? 3 : 1), into: &outputs)
     }
 
-    /// Up to `count` different present members, drawn at random; never this node. Suspects are left out on request.
+    /// Picks up to `count` distinct present members at random, never this node. Suspects are excluded if `suspects` is false.
     mutating func pick(_ count: Int, except excluded: ActorID? = nil, suspects: Bool = true) -> [MemberRecord] {
         let me = identity.record.actor
         func isEligible(_ actor: ActorID, _ suspicions: borrowing Suspicions) -> Bool {
@@ -286,7 +287,7 @@ extension Membership {
             return picked
         }
         picked.reserveCapacity(count)
-        // In a large list draws rarely meet. The bound on tries matters only when nearly everybody is suspected.
+        // In a large cluster, random picks rarely collide. The limit on attempts matters only when nearly all members are suspect.
         for _ in 0..<(16 * count) where picked.count < count {
             let record = members[drawPosition()]
             if isEligible(record.actor, suspicions), !picked.contains(record) { picked.append(record) }

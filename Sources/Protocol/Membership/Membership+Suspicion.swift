@@ -50,16 +50,16 @@ extension Membership {
         if let deadline = suspicions.shorten(actor, timeout: timeout) { scheduleCheck(of: actor, at: deadline, into: &outputs) }
     }
 
-    /// In a large cluster chance brings a probe of the suspect once a period, which confirms a suspicion later than it could end. So the
-    /// few that hear of it from its first accuser probe the suspect too.
+    /// In a large cluster a suspect is probed by chance about once per period, which confirms a suspicion too late to shorten it. So the
+    /// few members that hear of it from its first accuser probe the suspect too.
     mutating func offerSecondOpinion(on claim: MemberClaim, by sender: ActorID) {
         guard bitWidth(members.count) > 7, !hasBacklog, claim.marks == [MemberClaim.mark(of: sender)] else { return }
-        // Who is behind is late with its answer, and further probes make it later.
+        // A member that is behind acknowledges late, and further probes would delay it more.
         if Pace.saysBehind(claim.incarnation) { return }
         prober.secondOpinion = claim.record.actor
     }
 
-    /// This node's own probe of `actor` failed.
+    /// Suspects `actor` because this node's own probe of it failed.
     mutating func suspect(_ actor: ActorID, now: Instant, into outputs: inout [Output]) {
         guard let place = members.place(of: actor) else { return }
         let entry = members[place]
@@ -73,13 +73,13 @@ extension Membership {
         case .down, .left:
             return
         }
-        // Tell the suspect on the way that loses nothing; its objection comes back with its next packets.
+        // Tell the suspect over a reliable stream. Its refutation comes back on its next packets.
         send(.gossip, to: entry.record.address, about: actor, reliably: true, into: &outputs)
     }
 
     mutating func suspicionTimePassed(_ actor: ActorID, now: Instant, into outputs: inout [Output]) {
-        // Nil when the member objected, left or was declared down by another; early when this is the timer of an older
-        // suspicion, or of a deadline that has moved.
+        // The suspicion is gone if the member refuted it, left, or was declared down by another node. The timer is early if it belongs to
+        // an older suspicion or to a deadline that has moved.
         guard let suspicion = suspicions[actor], now >= suspicion.deadline, let place = members.place(of: actor) else {
             if configuration.mutants.contains(.staleTimerObeyed), let place = members.place(of: actor) {
                 let claim = MemberClaim(record: members[place].record, incarnation: members[place].incarnation, state: .down)
@@ -88,16 +88,16 @@ extension Membership {
             return
         }
         if now - suspicion.deadline > configuration.stallTolerance {
-            // The process stood still. The objection may be among the packets that wait to be read.
+            // This process was stalled. The refutation may be among the packets that have not been read yet.
             return prolong(actor, until: now + suspicionTimeout.shortest, into: &outputs)
         }
         if suspicion.isPrivate {
-            // Only the way from here has failed. Others may reach the member, and then it objects.
+            // So far only this node has failed to reach the member. Others may reach it, and it can then refute the suspicion.
             beginSuspicion(of: actor, by: suspicion.marks, now: now, into: &outputs)
             return spread(place, now: now, into: &outputs)
         }
         if isBehind, !suspicion.isAsked {
-            // Who is spared gossip may have been spared the objection.
+            // A node that is behind gets less gossip, and may have missed the refutation.
             suspicions.markAsked(actor)
             confront(with: self.claim(about: place), into: &outputs)
             return prolong(actor, until: now + configuration.probePeriod * 2, into: &outputs)
@@ -107,7 +107,7 @@ extension Membership {
         adopt(claim, at: place, now: now, into: &outputs)
     }
 
-    /// Tells a suspect of its suspicion. By a ping, because that is answered also by who has objected already.
+    /// Tells a suspect about its suspicion. It uses a ping, because even a member that has already refuted the claim acknowledges that.
     mutating func confront(with claim: MemberClaim, into outputs: inout [Output]) {
         let ping = MembershipPacket.Body.ping(sequence: prober.nextSequence(), target: claim.record.actor, digest: digest)
         var writer = packet(ping, withAttributes: false, capacity: MembershipPacket.headBytes)

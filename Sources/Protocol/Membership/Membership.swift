@@ -1,21 +1,23 @@
-/// Who is in the cluster, and who is alive.
+/// The SWIM membership state machine: it tracks which nodes are in the cluster and which of them are alive.
 ///
-/// Every member knows every other one. Once a period each member probes one of them; whoever does not answer, neither to
-/// the probe, nor through three others, nor on a reliable stream, is suspected, and the suspicion is spread. Whoever is
-/// suspected has some seconds to object, by raising its incarnation; then it is declared down. News rides on every
-/// datagram, and on gossip of its own while it is fresh.
+/// Every member knows every other. Each member probes one peer per period. If the peer acknowledges neither the direct ping, nor indirect
+/// pings through three others, nor a ping on a reliable stream, it becomes suspect and the suspicion is gossiped. A suspect has a few
+/// seconds to refute that by raising its incarnation; otherwise it is declared down. Updates are piggybacked on every datagram, and fresh
+/// ones are also sent in dedicated gossip rounds.
 ///
-/// Sources: Das, Gupta, Motivala, "SWIM", 2002; Dadgar, Phillips, Currey, "Lifeguard", 2017, of which all three parts
-/// are here (a node that doubts its own health is slower to accuse; a suspicion lasts longer while nobody confirms it; a
-/// suspect is told at once). Deviations: the wait for an answer follows measured round-trip times; a reliable-stream
-/// probe runs beside the indirect ones; identity is (actor, generation), so that a restarted node overrides its former
-/// life without waiting; lists are compared by a digest and sent only when they differ; a process that stood still notices
-/// it and accuses nobody; whoever is said to be down and was hardly suspected here is suspected first, so that two sides of a
-/// cut that has healed do not bury each other's members; of large lists only the differences are sent (`ListDifference`); when many
-/// members arrive at once, the news goes along a tree and not by gossip (`Crowd`); a member that cannot keep up with
-/// gossip says so and is spared (`Pace`); where suspicions keep being wrong, two probes have to fail (`Wariness`).
+/// Sources: Das, Gupta and Motivala, "SWIM", 2002; Dadgar, Phillips and Currey, "Lifeguard", 2017. All three parts of Lifeguard are
+/// implemented: the local health multiplier, dynamic suspicion timeouts and the buddy system. The differences from the papers are:
+/// - Probe timeouts follow measured round-trip times, and a reliable ping runs alongside the indirect ones (`Prober`).
+/// - A member is identified by actor and generation, so a restarted node overrides its previous run immediately.
+/// - Member lists are compared by digest. They are sent only if they differ, and large ones only as differences (`ListDifference`).
+/// - A process that was stalled detects this and suspects no member because of it.
+/// - A member that is reported down without a preceding suspicion is suspected first, so that the two sides of a healed partition do not
+///   remove each other's members.
+/// - When many members arrive at once, updates travel along a tree instead of by gossip (`JoinStorm`).
+/// - A member that cannot keep up with gossip advertises this and gets less of it (`Pace`).
+/// - When suspicions keep being refuted, two probes have to fail (`SuspicionDamping`).
 public struct Membership {
-    /// Everything that can happen to the machine.
+    /// The inputs of the state machine.
     public enum Event: Hashable, Sendable {
         case started
         /// The body of a datagram, without the envelope. `from` is for logs only; nothing is ever sent there.
@@ -29,14 +31,14 @@ public struct Membership {
         case rejoinRequested
     }
 
-    /// Everything that the machine wants done.
+    /// The actions that the state machine requests.
     public enum Output: Hashable, Sendable {
         case sendDatagram(to: Address, bytes: [UInt8])
         case sendMessage(to: Address, bytes: [UInt8])
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
-        /// A member told what digest it has, by a ping or an acknowledgement.
+        /// A member reported its ledger digest in a ping or an acknowledgement.
         case digestHeard(from: ActorID, Fingerprint)
     }
 
@@ -44,11 +46,11 @@ public struct Membership {
     public enum Timer: Hashable, Sendable {
         /// The next probe is due. `life` counts starts and rejoins.
         case probe(life: UInt64)
-        /// The direct probe with this sequence number was not answered in time.
+        /// The direct probe with this sequence number was not acknowledged in time.
         case probeTimeout(sequence: UInt64)
-        /// The probe that this node does for another one, with this sequence number of its own, was not answered in time.
+        /// The probe that this node sent for another member, with this sequence number, was not acknowledged in time.
         case relayTimeout(sequence: UInt64)
-        /// The suspicion of a member may have lasted long enough; with the node's own actor, that of any member.
+        /// The suspicion of a member may have expired. With this node's own actor, any suspicion may have.
         case suspicion(ActorID)
         case gossip(life: UInt64)
         case exchange(life: UInt64)
@@ -61,35 +63,34 @@ public struct Membership {
     public let configuration: MembershipConfiguration
     /// This node, with its incarnation.
     public internal(set) var identity: Member
-    /// What this node wants the peers that it probes, and those that probe it, to know.
+    /// The ledger digest that this node includes in its pings and acknowledgements.
     public var digest: Fingerprint = .zero
 
     let limits: Limits
-    /// Stands before every packet: the envelope, which is the node's business.
+    /// The envelope that precedes every packet. The node supplies it.
     let prefix: [UInt8]
-    /// Counts starts and rejoins, so that the timers of a former life are recognised.
+    /// Counts starts and rejoins, so that timers from before the last one are ignored.
     var life: UInt64 = 0
     var phase = Phase.idle
-    /// Events handled so far.
+    /// The number of events handled so far.
     var events: UInt64 = 0
 
-    /// Everybody, this node included.
+    /// All tracked members, including this node.
     var members: MemberTable
-    /// Of exactly the suspects.
     var suspicions = Suspicions()
-    /// Since when each of those that are down or left is gone.
+    /// When each departed member went down or left.
     var goneSince: [ActorID: Instant] = [:]
     var updates = UpdateQueue()
-    /// The sum of what identifies each present member: equal for equal lists.
+    /// A digest of the present members' identities and incarnations. It is equal for equal lists.
     var view: Fingerprint
     var unseen = UnseenMembers()
-    /// What others say about themselves.
+    /// The other members' attributes.
     var attributes = AttributePool()
-    /// The sum of the attributes of the present members: equal where the same is known of them.
+    /// A digest of the present members' attributes.
     var attributesView: Fingerprint
-    /// Until lists are compared for the first time, whoever hears of this node hears from itself what it says about itself.
+    /// True until the first list comparison. During that time every packet carries this node's attributes.
     var isIntroducing = true
-    /// This node says that it reads packed lists.
+    /// True if this node advertises support for packed lists.
     let isPacking: Bool
     var crowd = Crowd()
 
@@ -101,26 +102,26 @@ public struct Membership {
     var pace = Pace()
     var isGossipScheduled = false
 
-    /// Who sent the first list after the start.
+    /// The sender of the first member list since the start.
     var firstInformant: ActorID?
-    /// Who has just announced itself with the address of another member, and from where.
+    /// The source of an announcement that advertised another member's address. The node sends it the notice.
     var misplaced: (source: Address, notice: AddressNotice)?
 
-    /// Another process that lives under this node's identity.
+    /// A clone: another process that is using this node's actor ID.
     public struct Twin: Hashable, Sendable {
         public var record: MemberRecord
         public var life: MemberLife
 
-        /// Whether the other one may keep the identity, because it was started earlier. Both come to the same answer.
+        /// True if the clone keeps the actor ID, because it started first. Both processes reach the same conclusion.
         public func keepsIdentity(beside own: MemberRecord, _ life: MemberLife) -> Bool {
             (self.life.startedAt, record.address) < (life.startedAt, own.address)
         }
     }
 
-    /// Copies of this node's database that have taken identities of their own, the newest last.
+    /// The clones of this node's database that have taken their own actor IDs, newest last.
     public var copies: [FormerIdentity] { clones.formerClones }
 
-    /// Set once there is no doubt: a former life of this node does not answer.
+    /// The clone that is using this node's actor ID, once it is certain not to be an earlier run of this node.
     public var twin: Twin? { clones.clone }
 
     var gossipRandom: Random
@@ -129,13 +130,13 @@ public struct Membership {
     var chaos = Chaos()
 
     /// - Parameters:
-    ///   - identity: this node; its generation must be higher than in every earlier run.
-    ///   - attributes: what it says about itself in this run.
-    ///   - cluster: not looked at, because packets of other clusters do not get this far; kept for the signature's sake.
-    ///   - bootstrap: where to look for the cluster first.
-    ///   - known: the members that an earlier run knew, where to look next.
-    ///   - limits: `datagramBytes` is what a datagram's body may have, without the prefix; at least 256 are assumed.
-    ///   - prefix: what every packet that is sent begins with.
+    ///   - identity: this node. Its generation must be higher than in every earlier run.
+    ///   - attributes: what the node advertises in this run.
+    ///   - cluster: unused, because packets of other clusters are filtered earlier. It is kept for source compatibility.
+    ///   - bootstrap: the addresses to try first when joining.
+    ///   - known: the members persisted by an earlier run, which are tried next.
+    ///   - limits: `datagramBytes` is the maximum size of a datagram without the prefix. Values below 256 count as 256.
+    ///   - prefix: the bytes that every sent packet starts with.
     public init(
         configuration: MembershipConfiguration, identity: MemberRecord, attributes: MemberAttributes = .init(), cluster: UInt16,
         bootstrap: [Address], known: [MemberRecord], limits: Limits, prefix: [UInt8] = [], random: Random
@@ -152,11 +153,11 @@ public struct Membership {
         attributesView = Membership.attributesElement(identity, attributes)
         gossipRandom = random.fork("gossip")
         timingRandom = random.fork("timing")
-        // A random start keeps answers to an earlier run from being taken for answers to this one.
+        // A random first sequence number keeps acknowledgements meant for an earlier run from matching this run's probes.
         prober = Prober(configuration: configuration.sane, lastSequence: timingRandom.next() >> 32, random: random.fork("probe"))
     }
 
-    /// As above, for a member that says nothing about itself.
+    /// Creates the state machine for a member without attributes.
     public init(
         configuration: MembershipConfiguration, identity: MemberRecord, cluster: UInt16, bootstrap: [Address], known: [MemberRecord],
         limits: Limits, prefix: [UInt8] = [], random: Random
@@ -166,7 +167,7 @@ public struct Membership {
             known: known, limits: limits, prefix: prefix, random: random)
     }
 
-    /// Takes one event and appends what is to be done about it.
+    /// Handles one event and appends the resulting actions to `outputs`.
     public mutating func handle(_ event: Event, now: Instant, into outputs: inout [Output]) {
         events += 1
         switch event {
@@ -188,7 +189,7 @@ public struct Membership {
         }
     }
 
-    /// Others reach this node at `address` from now on.
+    /// Changes the address that this node advertises.
     mutating func move(to address: Address, now: Instant, into outputs: inout [Output]) {
         if phase == .running { rejoin(from: address, now: now, into: &outputs) }
     }
@@ -196,7 +197,7 @@ public struct Membership {
     /// The members that are alive or suspected, this node included, in ascending order of actor. O(n).
     public var alive: [MemberRecord] { Array(members) }
 
-    /// Every member that is remembered, this node and those that are down or left included, in ascending order of actor. O(n).
+    /// All tracked members, including this node and those that are down or have left, in ascending order of actor. O(n).
     public var all: [Member] {
         var result: [Member] = []
         result.reserveCapacity(members.remembered)
@@ -212,7 +213,7 @@ public struct Membership {
         return result
     }
 
-    /// What is known of one member; this node included.
+    /// The state of one member, which may be this node; nil if it is not tracked.
     public func member(_ actor: ActorID) -> Member? {
         guard let place = members.place(of: actor) else { return nil }
         return member(at: place)
@@ -226,14 +227,14 @@ public struct Membership {
             attributes: attributes[entry.attributes])
     }
 
-    /// What queries are to see now; nil when there is nothing, or nothing that cannot wait for more.
+    /// The pending update of the members table; nil if there is none or it can wait to be batched.
     mutating func takeChanges(now: Instant) -> MemberChanges? {
         guard let (places, forgotten) = unseen.take(now: now) else { return nil }
         var changes = MemberChanges(forgotten: forgotten)
         changes.rows.reserveCapacity(places.count)
         for place in places {
             let entry = members[place]
-            // Who was forgotten meanwhile has a place no longer.
+            // Skip members that were forgotten in the meantime.
             guard members.place(of: entry.record.actor) == place else { continue }
             let member = member(at: place)
             let isMeasured = entry.roundTripClass != RoundTripClass.unknown

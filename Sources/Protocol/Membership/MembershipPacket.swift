@@ -1,42 +1,42 @@
-/// What membership's nodes say to each other: a body, from a sender, with news of any members behind it.
+/// A SWIM packet: the sender's identity, a body, and piggybacked claims about any members.
 ///
-/// `docs/reference/wire-format.md` has the byte layout. The same packets travel as datagrams and as messages.
+/// The same packets travel as datagrams and as reliable messages. `docs/reference/wire-format.md` has the byte layout.
 struct MembershipPacket: Hashable, Sendable {
-    /// The identity of the sender, as it says itself. Everything that is sent in answer goes to this address.
+    /// The identity that the sender advertises. All replies go to this address.
     var sender: MemberRecord
     var incarnation: UInt64
-    /// What the sender says about itself; empty when it does not tell.
+    /// The sender's attributes; empty if omitted.
     var attributes: ArraySlice<UInt8> = []
     var body: Body
     var claims: [MemberClaim] = []
-    /// Items of kinds that this build does not know, and attributes that nobody could read.
+    /// The number of items of unknown kinds and of unreadable attributes.
     var skipped = 0
 
     enum Body: Hashable, Sendable {
-        /// Are you `target`, and alive?
+        /// Asks the receiver to acknowledge if it is `target`.
         case ping(sequence: UInt64, target: ActorID, digest: Fingerprint)
-        /// `subject` answered the ping with this number: the sender itself, or the member that it was asked to ping.
+        /// `subject` has acknowledged the ping with this number. It is the sender, or the member that the sender was asked to ping.
         case acknowledgement(sequence: UInt64, subject: ActorID, digest: Fingerprint)
-        /// Ping `target` for me; I wait this long.
+        /// Asks the receiver to ping `target` on behalf of the sender, which waits for `timeout`.
         case pingRequest(sequence: UInt64, target: ActorID, address: Address, patience: Duration)
-        /// I have no answer yet for the request with this number. It shows that the asking node's own network works.
+        /// The requested ping has not been acknowledged yet. This shows the requester that its own network works.
         case negativeAcknowledgement(sequence: UInt64)
-        /// Nothing but the items.
+        /// Carries only the claims.
         case gossip
-        /// I am here. Tell me who else is.
+        /// Introduces the sender and asks for the member list.
         case announce
-        /// These are the alive and suspected members that I know, summed up, and what I know of their attributes. Tell me yours if they
-        /// differ. Builds that know no attributes leave those out.
+        /// Digests of the sender's present members and of their attributes. The receiver sends its list if they differ. Releases without
+        /// attributes omit the second digest.
         case compare(Fingerprint, attributes: Fingerprint? = nil)
-        /// The items are a whole member list, or a piece of one. The sum is that of the attributes that the sender knows.
+        /// The claims are a member list or part of one. The digest covers the attributes that the sender knows.
         case list(wantsAnswer: Bool, attributes: Fingerprint? = nil)
-        /// I have a long list: ask for what you lack. In a crowd: you seem not to be in it.
+        /// The sender has a long list and invites the receiver to reconcile. With `isJoinStorm`, it also invites the receiver to link.
         case offer(isCrowd: Bool)
-        /// The steps of `ListDifference`. Entries that are not alive are the items.
+        /// The steps of `ListDifference`. Entries that are not alive travel as claims.
         case summary(ListDifference.Summary)
         case keys(ListDifference.Keys)
         case entries(ListDifference.Entries)
-        /// A kind of a later build.
+        /// A kind from a newer release.
         case unknown(UInt8)
     }
 
@@ -59,11 +59,10 @@ struct MembershipPacket: Hashable, Sendable {
 // MARK: - Wire
 
 extension MembershipPacket {
-    /// More than any packet without items and attributes takes.
+    /// An upper bound on the size of a packet without claims and attributes.
     static let headBytes = 160
 
-    /// Writes everything but the items, which follow as `MemberClaim.write(to:)` writes them. The sender's attributes are those of
-    /// `attributes`, and none when that is empty.
+    /// Writes everything except the claims, which the caller appends with `MemberClaim.write(to:)`. Empty `attributes` are omitted.
     static func write(sender: Member, attributes: ArraySlice<UInt8> = [], body: Body, to writer: inout ByteWriter) {
         writer.write(body.kind)
         writer.writeRecord { record in
@@ -155,8 +154,8 @@ extension MembershipPacket.Body {
             let sequence = try record.readVarint()
             let target = try record.readActor()
             let address = try MemberClaim.readAddress(from: &record)
-            // An hour is far more than any asker waits; the bound keeps the arithmetic on times from overflowing.
-            let patience = Duration.milliseconds(try record.readCount(limit: 3_600_000, of: "the patience of a ping request"))
+            // An hour is far longer than any requester waits. The limit keeps time arithmetic from overflowing.
+            let patience = Duration.milliseconds(try record.readCount(limit: 3_600_000, of: "ping request timeout"))
             self = .pingRequest(sequence: sequence, target: target, address: address, patience: patience)
         case .negativeAcknowledgement:
             self = .negativeAcknowledgement(sequence: try record.readVarint())

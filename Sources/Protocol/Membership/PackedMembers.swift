@@ -1,10 +1,11 @@
-/// Members that are alive, in about as many bits as tell them apart: about 17 bytes each, where a claim has 28.
+/// A compact encoding of alive members: about 17 bytes each, where a claim takes 28.
 ///
-/// Column by column, and of each column only the bits in which the members differ. The actors ascend, so their first bits are told as a
-/// count of steps (Elias, "Efficient Storage and Retrieval by Content and Address of Static Files", 1974). `docs/reference/wire-format.md`
-/// has the layout.
+/// The members are stored column by column, and each column has only the bits in which the members differ. The actor IDs are ascending, so
+/// their high bits are Elias-Fano coded (Elias, "Efficient Storage and Retrieval by Content and Address of Static Files", 1974).
+/// `docs/reference/wire-format.md` has the layout.
 struct PackedMembers: Hashable, Sendable {
-    /// Members in one packet. A part of the wire format: members that hardly differ take two bits, so the bytes bound nothing.
+    /// The maximum number of members in a packet. It is part of the wire format: a member can take as little as two bits, so the packet's
+    /// size is no useful bound.
     static let countLimit = 4_096
 
     struct Row: Hashable, Sendable {
@@ -16,7 +17,7 @@ struct PackedMembers: Hashable, Sendable {
 
     /// In ascending order of actor, at most `countLimit`.
     var rows: [Row] = []
-    /// What the members say about themselves, each once; no more than there are rows.
+    /// The distinct attributes of the members; no more than there are rows.
     var attributes: [ArraySlice<UInt8>] = []
 
     func claim(_ row: Row) -> MemberClaim {
@@ -84,7 +85,8 @@ extension PackedMembers {
     }
 }
 
-/// Numbers as the first of them, a mask of the bits in which any other differs from it, and these bits of each other.
+/// Encodes a column of integers as the first value, a mask of the bits in which any other value differs from it, and those bits of each
+/// other value.
 private enum BitColumn {
     /// `values` is not empty.
     static func write(_ values: [UInt64], to writer: inout ByteWriter) {
@@ -143,7 +145,8 @@ private enum BitColumn {
 
     private static func bytes(_ count: Int, _ mask: UInt64) -> Int { ((count - 1) * mask.nonzeroBitCount + 7) / 8 }
 
-    /// Bits of a mask that stand side by side, the lowest first; so few at a time that they fit a word beside a part of a byte.
+    /// The runs of adjacent bits in a mask, lowest first. A run has at most 56 bits, so that it fits in a word together with a partial
+    /// byte.
     private static func runs(of mask: UInt64) -> [(shift: UInt64, width: UInt64, mask: UInt64)] {
         var runs: [(shift: UInt64, width: UInt64, mask: UInt64)] = []
         var rest = mask

@@ -1,14 +1,13 @@
-/// The order in which members are probed: round after round over all of them, each round in a new random order.
+/// The order in which members are probed: round-robin, with a new random order in each round.
 ///
-/// The order is drawn member by member (Fisher-Yates, one step a probe). New members enter at a random place. So the
-/// time until some member probes a crashed one stays short on average, and nobody waits longer than two rounds (SWIM,
-/// section 4.3).
+/// The order is shuffled incrementally, one Fisher-Yates step per probe, and new members enter at a random position. The expected time
+/// until some member probes a crashed one therefore stays short, and no member goes unprobed for more than two rounds (SWIM, section 4.3).
 struct ProbeOrder: Sendable {
     private(set) var members: [MemberTable.Place] = []
-    /// Members before this index were probed in the present round.
+    /// Members before this index have been probed in the current round.
     private(set) var position = 0
 
-    /// Among more members a newcomer does not move the others.
+    /// From this many members on, an insertion does not shift the others.
     private static let shiftedMembers = 64
 
     init() {}
@@ -29,7 +28,7 @@ struct ProbeOrder: Sendable {
         if members.count < Self.shiftedMembers {
             members.insert(member, at: index)
         } else {
-            // All that counts is whether it stands among those that were probed: the order of the others is still to be drawn.
+            // It matters only whether the member is among those already probed, because the order of the rest is still to be shuffled.
             members.append(member)
             if index < position { members.swapAt(position, members.count - 1) }
         }

@@ -1,15 +1,15 @@
-/// The members of which queries do not see yet what the node knows.
+/// Collects the members whose changes have not been written to the `__patina_members` table yet, so that they are written in batches.
 struct UnseenMembers: Sendable {
-    /// How long a change may wait for others that decides nothing: a suspicion, an objection to one, another distance.
+    /// How long a minor change may wait to be batched: a suspicion, a refutation, or a new round-trip class.
     static let patience = Duration.milliseconds(500)
 
     private var places: [MemberTable.Place] = []
     private var forgotten: [ActorID] = []
-    /// When the first of them changed; nil when there is none.
+    /// The time of the oldest pending change; nil if there is none.
     private var since: Instant?
-    /// A member came, went down or left: queries must see it at once.
+    /// A member joined, went down or left, which queries must see immediately.
     private var isUrgent = false
-    /// False: there are no queries.
+    /// False if the engine does not need the table.
     private var isWanted = true
 
     init(isWanted: Bool = true) { self.isWanted = isWanted }
@@ -27,7 +27,7 @@ struct UnseenMembers: Sendable {
         if since == nil { since = now }
     }
 
-    /// The places, each once, and who was forgotten, when it is time for queries to see them.
+    /// If the changes are due, returns and clears the distinct changed places and the forgotten members.
     mutating func take(now: Instant) -> (places: [MemberTable.Place], forgotten: [ActorID])? {
         guard let since, isUrgent || now - since >= Self.patience else { return nil }
         var unique: [MemberTable.Place] = []

@@ -1,37 +1,38 @@
-/// Members about whom there is news to spread, those whose news was sent least often first.
+/// SWIM's dissemination queue: the members that have an update to gossip, least often sent first.
 ///
-/// It holds no news itself: what is sent is what is known of the member at that time. At equal counts the newest
-/// goes first. Taking costs as much as it takes; a member is in the queue at most once.
+/// The queue holds only places; a packet carries the member's state at the time of sending. Among equal counts the newest update goes
+/// first. A member is in the queue at most once, and taking updates costs time in proportion to their number.
 struct UpdateQueue: Sendable {
     typealias Place = MemberTable.Place
 
     private struct Item: Sendable {
         let place: Place
-        /// Tells the member's present item from the stale ones that later news left behind.
+        /// Distinguishes the member's current item from stale ones that later updates left behind.
         let token: UInt32
     }
 
     private struct Pending: Sendable {
-        /// 0: there is no news.
+        /// 0 if there is no update.
         var token: UInt32 = 0
-        /// Bytes that the news takes in a packet, without attributes.
+        /// The update's size in a packet, without attributes.
         var size: UInt16 = 0
-        /// How often it came back from others, in units of one sending.
+        /// How often the update was heard from peers, in units of one transmission.
         var heard: UInt16 = 0
     }
 
-    /// By place; empty while nothing is pending.
+    /// Indexed by place; empty while nothing is pending.
     private var pending: [Pending] = []
-    /// By place: bytes that attributes add to the news. Apart, because whoever hears news does not look at them, and that is most of all.
+    /// Indexed by place: the bytes that attributes add to the update. This is a separate array because the most frequent operation,
+    /// `heard`, does not need it.
     private var attributes: [UInt16] = []
-    /// By the number of times that the news was sent.
+    /// Indexed by the number of times that the update has been sent.
     private var buckets: [[Item]] = []
     private var lastToken: UInt32 = 0
-    /// In all buckets, the stale ones included.
+    /// The number of items in all buckets, including stale ones.
     private var items = 0
-    /// Members in the queue.
+    /// The number of members in the queue.
     private(set) var count = 0
-    /// Bytes of all pending news, without attributes.
+    /// The size of all pending updates, without attributes.
     private(set) var bytes = 0
 
     init() {}
@@ -43,14 +44,14 @@ struct UpdateQueue: Sendable {
         buckets.prefix(times).contains { $0.contains { pending[Int($0.place)].token == $0.token } }
     }
 
-    /// A member whose news is to be sent.
+    /// A member whose update is to be sent.
     struct Taken: Hashable, Sendable {
         let place: Place
-        /// The news has room for attributes.
+        /// The packet has space for the member's attributes.
         let hasAttributes: Bool
     }
 
-    /// There is news about a member, of `size` bytes and `attributes` more with these, that nobody was sent yet.
+    /// Queues a new update of `size` bytes, plus `attributes` bytes when those are included.
     mutating func add(_ place: Place, size: Int, attributes: Int = 0) {
         lastToken = lastToken == .max ? 1 : lastToken + 1
         if pending.count <= Int(place) {
@@ -69,14 +70,13 @@ struct UpdateQueue: Sendable {
         if items > 2 * count + 64 { compact() }
     }
 
-    /// The pending news about a member, if there is any, has other attributes from now on.
+    /// Changes the size of the attributes of a member's pending update, if it has one.
     mutating func resize(_ place: Place, attributes: Int) {
         if contains(place) { self.attributes[Int(place)] = UInt16(clamping: attributes) }
     }
 
-    /// Somebody sent us the same news about a member. Whoever sends us what we are sending has been reached without us, and is sending it
-    /// too: it counts like sending it `weight` times. (Feedback with a counter: Demers and others, "Epidemic Algorithms", 1987,
-    /// section 1.4.)
+    /// Records that a peer sent the same update. That peer got it without this node and is spreading it too, so it counts as `weight`
+    /// transmissions. This is feedback with a counter (Demers et al., "Epidemic Algorithms", 1987, section 1.4).
     mutating func heard(_ place: Place, weight: Int) {
         guard contains(place) else { return }
         pending[Int(place)].heard = UInt16(clamping: Int(pending[Int(place)].heard) + weight)
@@ -87,7 +87,7 @@ struct UpdateQueue: Sendable {
         if count == 0 { removeAll() }
     }
 
-    /// Forgets everything, and gives the memory back.
+    /// Drops all updates and releases the memory.
     mutating func removeAll() {
         pending = []
         attributes = []
@@ -97,12 +97,12 @@ struct UpdateQueue: Sendable {
         bytes = 0
     }
 
-    /// Takes members whose news fits `capacity` bytes together, and counts it as sent once more; after `limit` times it is done with.
-    /// Attributes go with the first `tellings` of them.
+    /// Takes updates that fit in `capacity` bytes and counts one transmission for each. An update is dropped after `limit` transmissions,
+    /// and its first `withAttributes` transmissions include the attributes.
     mutating func take(bytes capacity: Int, limit: Int, tellings: Int = 0) -> [Taken] {
         var taken: [Taken] = []
         var rest = capacity
-        // What was taken rises to the next bucket only after that one was gone through, so that nothing is taken twice.
+        // Taken items move to the next bucket only after that bucket has been visited, so that none is taken twice.
         var risen: [Item] = []
         var sent = 0
         var isFull = false
@@ -154,7 +154,7 @@ struct UpdateQueue: Sendable {
         pending[Int(place)] = Pending()
     }
 
-    /// Drops the stale items, so that a member that changes all the time does not fill the queue.
+    /// Drops the stale items, so that a member that changes constantly does not fill the queue.
     private mutating func compact() {
         items = 0
         for index in buckets.indices {

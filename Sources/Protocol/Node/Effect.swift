@@ -1,17 +1,17 @@
-/// Everything that a node wants from the world. Plain values, imperative.
+/// An action that a node asks its engine (the simulator or the runtime) to perform. Effects are plain values, named in the imperative.
 public enum Effect: Hashable, Sendable {
     /// Send an unreliable datagram of at most `Limits.datagramBytes`.
     case sendDatagram(to: Address, bytes: [UInt8])
-    /// Send a whole message, apart from all others. Delivered whole or not at all; order between messages is free.
+    /// Send a reliable message, independently of all others. It is delivered whole or not at all, in any order.
     case sendMessage(to: Address, bytes: [UInt8])
     case openSession(SessionID, to: Address)
     case writeSession(SessionID, bytes: [UInt8])
     /// Nothing more will be written; the peer may still write.
     case finishSession(SessionID)
-    /// Drop the session in both directions at once.
+    /// Abort the session in both directions.
     case resetSession(SessionID)
     case store(StoreOperation, StoreToken)
-    /// Write what queries see of the members. Nobody waits for it; changes that come one after the other may be written together.
+    /// Update the members table. The node does not wait for this, and consecutive updates may be written together.
     case showMembers(MemberChanges)
     /// Deliver `Event.deadlinePassed(timer)` at the given time. Timers are never cancelled; a stale one is ignored.
     case schedule(Timer, at: Instant)
@@ -19,7 +19,7 @@ public enum Effect: Hashable, Sendable {
     case measure(Measurement)
 }
 
-/// A buffer for effects that is reused from event to event, so that the hot path does not allocate.
+/// The buffer that a node appends its effects to. The engine reuses it from event to event, so that the hot path does not allocate.
 public struct Effects: Sendable {
     public private(set) var items: [Effect] = []
     /// The engine handles these after the effects.
@@ -34,7 +34,7 @@ public struct Effects: Sendable {
 
     mutating func append(task: StoreTask, _ token: StoreToken) { items.append(.store(StoreOperation(task), token)) }
 
-    /// Hands the effects over in order and empties the buffer, keeping its memory.
+    /// Passes the effects to `body` in order and empties the buffer, keeping its capacity.
     public mutating func drain(_ body: (Effect) throws -> Void) rethrows {
         defer {
             if !items.isEmpty { items.removeAll(keepingCapacity: true) }
@@ -64,11 +64,11 @@ extension Effects: EffectSink {
     mutating func scheduleHealthTimer(at instant: Instant) { append(.schedule(.healthGossipDue, at: instant)) }
 }
 
-/// A deadline that a node asked for, as a value. Each machine has its own.
+/// A deadline that a node has scheduled. Each state machine has its own timer type.
 public enum Timer: Hashable, Sendable {
     case membership(Membership.Timer)
     case broadcast(Broadcast.Timer)
     case sync(Sync.Timer)
-    /// The node's own.
+    /// A timer of the node itself.
     case node(Node.Timer)
 }

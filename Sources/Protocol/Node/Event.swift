@@ -1,6 +1,6 @@
-/// Everything that can happen to a node. Plain values, past tense: they are logged, replayed and diffed.
+/// An input to a node. Events are plain values, named in the past tense, so they can be logged, replayed and compared.
 public enum Event: Hashable, Sendable {
-    /// The first event of a node's life.
+    /// The first event of a node's run.
     case started
     /// An unreliable datagram arrived. `from` is the transport's remote address: a hint for logs, not an identity.
     case datagramReceived(from: Address, bytes: [UInt8])
@@ -8,31 +8,31 @@ public enum Event: Hashable, Sendable {
     case messageReceived(from: Address, bytes: [UInt8])
     /// A peer opened a sync session with us.
     case sessionOpened(SessionID, from: Address)
-    /// Bytes of a session, in order, cut anywhere.
+    /// The next bytes of a session. The stream may be split at any point.
     case sessionReceived(SessionID, bytes: [UInt8])
-    /// The peer has sent all that it will send.
+    /// The peer has closed its direction of the session.
     case sessionFinished(SessionID)
-    /// The session is over, and what was not delivered never will be: reset, refused, or its connection was lost.
+    /// The session was reset or refused, or its connection was lost. Undelivered data will never arrive.
     case sessionLost(SessionID)
     /// The transport gave up on the connection to a peer. Messages in flight are lost.
     case peerLost(Address)
     /// The bootstrap names resolved to these addresses.
     case bootstrapResolved([Address])
     case deadlinePassed(Timer)
-    /// A local transaction committed; these chunks are the whole of one version.
+    /// A local transaction committed. The chunks form one complete version.
     case transactionCommitted([Chunk])
     case stored(StoreToken, StoreResult)
-    /// The store did something by itself (`Store.upkeep`), such as merging versions that waited for a schema.
+    /// The store made changes in the background (`Store.upkeep`), for example by merging deferred versions.
     case storeChanged([LedgerChange])
     case commanded(Command)
 }
 
-/// What an operator, or the process that is about to end, asks of a node.
+/// A request to a node from an operator or from the process that runs it.
 public enum Command: Hashable, Sendable {
-    /// Tell the cluster goodbye. The node answers with `Notice.left` once the farewell is sent.
+    /// Leave the cluster gracefully. The node reports `Notice.left` once the messages are sent.
     case leave
     /// Take a new generation and join again through the bootstrap addresses.
     case rejoin
-    /// Tell who has a version of this node on their disks: `Notice.confirmed`.
+    /// Find out which members have stored one of this node's versions. The result is `Notice.confirmed`.
     indirect case confirm(ConfirmationRequest)
 }

@@ -1,20 +1,20 @@
-/// What a node knows of and has not on its disk, at one moment.
+/// A point-in-time summary of the versions that a node knows about and has not stored. The runtime derives the replication lag from it.
 package struct Lack: Hashable, Sendable {
-    /// From the lowest to the highest version that is missing, of each actor of which any is.
+    /// For each actor with missing versions, the range from the lowest to the highest.
     package var spans = SortedDictionary<ActorID, ClosedRange<UInt64>>()
-    /// How many versions that is, or how many a peer was found to have for this node, if that is more. Saturates.
+    /// The number of missing versions, or the number that a sync server has offered if that is larger. Saturates.
     package var versions: UInt64 = 0
-    /// Chunks that were ever put into the queue before the store, and those of them that have left it.
+    /// The total number of chunks that have entered the apply queue, and that have left it.
     package var queued: UInt64 = 0
     package var stored: UInt64 = 0
-    /// Since when sync has been fetching, or keeping back, what is not here yet.
+    /// Since when sync has been fetching or holding back versions.
     package var fetchingSince: Instant?
 
     package init() {}
 }
 
 extension Node {
-    /// Costs as much as there are actors with gaps.
+    /// O(actors with gaps).
     package var lack: Lack {
         var lack = Lack()
         (lack.queued, lack.stored) = (intake.taken, intake.answeredFor)

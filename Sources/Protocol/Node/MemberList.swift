@@ -1,19 +1,19 @@
-/// Which list of members is persisted, and whether a newer one should be.
+/// Tracks which member list is persisted, and whether a newer one should be.
 ///
-/// The list is what a restarted node looks for its cluster with when no bootstrap address answers. For that a sample does as well
-/// as the whole cluster, and costs each of thousands of nodes a hundred rows instead of thousands after every change.
+/// A restarted node uses the list to find its cluster when no bootstrap address responds. A sample serves that purpose as well as the whole
+/// cluster, and costs each node about a hundred rows per change instead of thousands.
 struct MemberList: Sendable {
     private var persisted: [MemberRecord]
-    /// True while the store has a list in hand.
+    /// True while the store is writing a list.
     private(set) var isSaving = false
-    /// True while a `saveMembers` timer is out.
+    /// True while a `saveMembers` timer is pending.
     var isScheduled = false
 
     init(saved: [MemberRecord]) { persisted = saved.sorted { $0.actor < $1.actor } }
 
     func hasNobody(but own: ActorID) -> Bool { persisted.allSatisfy { $0.actor == own } }
 
-    /// The list to persist now; nil when nothing is to be done.
+    /// The list to persist now; nil if it is unchanged or a write is in progress.
     mutating func next(_ members: [MemberRecord]) -> [MemberRecord]? {
         guard !isSaving, members != persisted else { return nil }
         isSaving = true
@@ -25,16 +25,17 @@ struct MemberList: Sendable {
         isSaving = false
     }
 
-    /// The next upkeep tries again.
+    /// The next maintenance timer retries the write.
     mutating func failed() { isSaving = false }
 
-    /// Up to `limit` members to persist, in ascending order of actor: all of a small cluster, else the node and those whose hash
-    /// together with its own is least. So every node keeps others, and a change of the members rarely changes the list.
+    /// Selects up to `limit` members to persist, in ascending order of actor. A small cluster is kept whole. In a large one, rendezvous
+    /// hashing picks this node and the members whose hash with its ID is least, so each node keeps different members and a membership
+    /// change rarely changes the list.
     ///
-    /// Those that are down are among them: they may be the other half of a cluster that was cut in two. Without them, who starts before
-    /// the cut has healed would never find that half. Of a large cluster they have a share of the list.
+    /// Down members are included, because they may be the other side of a partition, which a node that restarts before the partition heals
+    /// would otherwise never find. In a large cluster they get a share of the list.
     ///
-    /// - Parameter absent: members that are down, and those of an earlier run that were not heard of in this one.
+    /// - Parameter absent: the down members, and those of an earlier run that have not been seen in this one.
     static func sample(of members: MemberTable, absent: [MemberRecord] = [], by own: ActorID, limit: Int) -> [MemberRecord] {
         let share = max(limit - members.count, min(absent.count, limit / 4))
         let list = choose(limit - min(share, absent.count), of: members, by: own) + choose(share, of: absent, by: own)

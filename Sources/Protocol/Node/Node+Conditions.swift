@@ -1,12 +1,13 @@
-/// What a node knows of how a member is.
+/// The latest health report that a node has for one member, with the member's identity and membership state.
 package struct KnownCondition: Hashable, Sendable {
-    /// As they were when it said it.
+    /// The member's identity, host and region at the time of the report.
     package var record: MemberRecord
     package var host: String?
     package var region: String?
     package var condition: MemberCondition
     package var said: Instant
-    /// Down or left, and since when; nil for one that takes part. The node knows this also of members that died before it came.
+    /// Whether the member is down or has left, and since when; nil if it is present. This is also known for members that departed before
+    /// this node joined.
     package var departure: Departure?
     /// What it has answered to `NodeCommand.requestLags` within the last two minutes.
     package var lags: [ArrivalLag]
@@ -18,7 +19,7 @@ package struct KnownCondition: Hashable, Sendable {
 }
 
 extension NodeCommand {
-    /// Says how this node is. To be sent every few seconds: whether others hear of it is for the node to decide.
+    /// Updates this node's health report. Send it every few seconds; the node decides when to gossip it.
     package static func report(_ condition: MemberCondition, lags: [ArrivalLag] = []) -> NodeCommand {
         var writer = ByteWriter()
         condition.write(to: &writer)
@@ -27,12 +28,12 @@ extension NodeCommand {
     }
 }
 
-/// How the members are. A node whose configuration lacks `MemberFeatures.conditions` has no part in it, as if it were of a former build.
+/// Connects `HealthGossip` to the node. A node without `MemberFeatures.healthReports` takes no part, like an older release.
 extension Node {
-    /// In ascending order of actor, with what this node has told others of itself. O(n).
+    /// In ascending order of actor, including the report that this node last gossiped. O(n).
     package var knownConditions: [KnownCondition] { conditions?.entries.keys.compactMap { condition(of: $0) } ?? [] }
 
-    /// Nil also for what a process has said whose place another one has taken.
+    /// Nil if there is no report, or it comes from a run that has been replaced by a newer one.
     package func condition(of actor: ActorID) -> KnownCondition? {
         guard let entry = conditions?.entries[actor] else { return nil }
         let member = membership.members.place(of: actor).map { membership.members[$0] }
@@ -50,10 +51,10 @@ extension Node {
             said: entry.said, departure: departure, lags: conditions?.survey.answers[actor]?.lags ?? [])
     }
 
-    /// When members were asked for their lags of whom some have not answered; nil when all have.
+    /// The time of the last lag request if some members have not responded; otherwise nil.
     package var awaitsLagsSince: Instant? { conditions?.survey.awaited.isEmpty == false ? conditions?.survey.lastRound : nil }
 
-    /// Nil while the node does not take part in the cluster.
+    /// Nil while the node is not a running member of the cluster.
     private var conditionContext: ConditionContext? {
         guard conditions != nil, membership.phase == .running else { return nil }
         return ConditionContext(
@@ -77,7 +78,7 @@ extension Node {
         conditions?.newsIsDue(now: now, context: context, into: &effects)
     }
 
-    /// - Parameter reader: behind the envelope.
+    /// - Parameter reader: positioned after the envelope.
     mutating func receiveConditions(_ reader: ByteReader, from sender: Address, now: Instant, into effects: inout Effects) {
         effects.append(.measure(.received(.membership, bytes: Envelope.overhead + reader.remaining)))
         guard let context = conditionContext else { return }
@@ -85,7 +86,7 @@ extension Node {
             let message = try ConditionMessage(from: reader)
             conditions?.receive(message, now: now, context: context, into: &effects)
         } catch {
-            effects.append(.notify(.malformed(from: sender, reason: "a message about conditions: \(error)")))
+            effects.append(.notify(.malformed(from: sender, reason: "a health message: \(error)")))
         }
     }
 }

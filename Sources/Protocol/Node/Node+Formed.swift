@@ -1,11 +1,12 @@
-/// What a node that has not started yet says of itself: all that others would know of it, had the cluster formed long ago.
+/// The identity and attributes of a node that has not started yet. The simulator gives these to all nodes to start with a cluster that has
+/// already formed.
 package struct FormedMember: Sendable {
     let claim: MemberClaim
 
     package var actor: ActorID { claim.record.actor }
 }
 
-/// A cluster that is there from the beginning, so that a large simulation need not pay for its forming.
+/// Lets a large simulation start with a formed cluster instead of paying for the joins.
 extension Node {
     package var asFormedMember: FormedMember {
         let own = membership.identity
@@ -13,10 +14,10 @@ extension Node {
             claim: MemberClaim(record: own.record, incarnation: own.incarnation, state: .alive, attributes: own.attributes.bytes[...]))
     }
 
-    /// Takes members for alive without a word to anybody: they are no news, and no round trip to them is known. Call it once, before
-    /// `Event.started`. Those beyond `Limits.members` are left out.
+    /// Adds members as alive, without gossip and without round-trip times. Call it once, before `Event.started`. Members beyond
+    /// `Limits.members` are left out.
     ///
-    /// - Parameter members: each once, in ascending order of actor; this node may be among them.
+    /// - Parameter members: distinct and in ascending order of actor. This node may be among them.
     package mutating func know(_ members: [FormedMember], now: Instant) {
         var unheard: [Membership.Output] = []
         var room = configuration.limits.members - 1
@@ -26,7 +27,7 @@ extension Node {
             unheard.removeAll(keepingCapacity: true)
             room -= 1
         }
-        // They have not just arrived.
+        // These members must not count towards a join storm.
         membership.crowd.clearArrivals()
         (membership.crowd.busyUntil, membership.crowd.learnt) = (.zero, 0)
     }

@@ -1,47 +1,49 @@
-/// Where a node stands in the trees of broadcast.
+/// A node's neighbours in the broadcast trees, and the sizes of its broadcast queues, for diagnostics.
 package struct TreePlace: Hashable, Sendable {
-    /// Who is sent a small write of this node at once, and who is only told of it. Each in ascending order.
+    /// The members that are pushed a small write of this node, and those that only get an announcement; each in ascending order.
     package var eager: [ActorID]
     package var lazy: [ActorID]
-    /// The other members that take part.
+    /// The number of other present members.
     package var peers: Int
     /// `BroadcastConfiguration.fanout`
     package var fanout: Int
-    /// Names of chunks that wait for the next announcement.
+    /// The number of chunk IDs queued for the next announcement.
     package var announcing: Int
-    /// Chunks that are kept to answer grafts, and so that they are passed on once.
+    /// The number of chunks cached to answer grafts and to suppress repeated forwarding.
     package var cachedChunks: Int
 }
 
-/// What operators ask of a node, and what an engine needs to put another in its place. No event comes here.
+/// Queries for operators, and the state that an engine needs to replace a running node with a new one. None of this is used to handle
+/// events.
 extension Node {
-    /// Nil for somebody who is not remembered.
+    /// Nil if the member is not tracked.
     package func member(_ actor: ActorID) -> Member? { membership.member(actor) }
 
-    /// Members of an earlier run that were not heard of in this one.
+    /// The members of an earlier run that have not been seen in this one.
     package var unheardMembers: [MemberRecord] { membership.unheard }
 
-    /// Where the node looks for its cluster at present.
+    /// The current bootstrap addresses.
     package var bootstrap: [Address] { membership.discovery.bootstrap }
 
-    /// What of other nodes the store has not been given yet.
+    /// The received chunks and changes that have not been given to the store yet.
     package var waitingForStore: (chunks: Int, changes: UInt64) { intake.queued }
 
-    /// Those that are open, whoever began them.
+    /// The open sessions, as client and as server.
     package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) }
 
-    /// Whether the node knows that a peer with this digest has nothing for it, or remembers to ask that peer.
+    /// True if the node knows that a peer with this digest has nothing new, or has recorded that it must sync with that peer.
     package func hasNoted(_ digest: Fingerprint, of peer: ActorID) -> Bool {
         sync.book.covers(digest) || sync.book.differences.contains { $0.actor == peer }
     }
 
-    /// The number of the next session of its own. A node that takes over another's transport goes on counting.
+    /// The number of the next client session. A node that takes over another node's transport continues its numbering.
     package var nextSession: UInt64 {
         get { sync.nextNumber }
         set { sync.nextNumber = newValue }
     }
 
-    /// The trees are computed for each chunk and kept nowhere. So a machine like ours is given a chunk, and what it would send is read.
+    /// The trees are computed per chunk and are not stored. This therefore gives a dummy chunk to a scratch state machine and reads what it
+    /// would send.
     package func treePlace(now: Instant) -> TreePlace {
         let context = NodeContext(members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits)
         var trial = Broadcast(configuration: configuration, random: Random(seed: configuration.seed))
@@ -57,7 +59,7 @@ extension Node {
             return context.members.filter { addresses.contains($0.address) }.map(\.actor)
         }
         guard let id = ChunkID(actor: configuration.actor, version: 1, sequences: 0...0, lastSequence: 0) else {
-            preconditionFailure("version 1 has a sequence number 0")
+            preconditionFailure("the dummy chunk ID must be valid")
         }
         let eager = receivers(of: .committed([Chunk(id: id, timestamp: .zero, body: [])]))
         return TreePlace(

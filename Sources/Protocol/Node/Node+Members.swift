@@ -1,12 +1,12 @@
-/// The members: what others may read of them, and how they are persisted.
+/// Exposes the member list, reacts to membership changes, and persists the members.
 extension Node {
-    /// Every member that is remembered, this node included, in ascending order of actor.
+    /// All tracked members, including this node, in ascending order of actor.
     public var members: [Member] { membership.all }
 
     /// Alive and suspected members, this node included.
     public var aliveMembers: [MemberRecord] { membership.alive }
 
-    /// From now on there is no `Effect.showMembers`: nobody asks what the node knows of its members.
+    /// Turns off `Effect.showMembers`, for engines in which nothing queries the members table.
     package mutating func hideMembers() { membership.unseen = UnseenMembers(isWanted: false) }
 
     mutating func membersChanged(_ notice: Notice, now: Instant, into effects: inout Effects) {
@@ -16,14 +16,14 @@ extension Node {
             if ledger.mayHaveGaps { sync.backlog.expect(record.actor, now: now) }
             sync.absent.memberSpoke(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
-            // Without the first one a crash would leave nobody to go back to.
+            // Persist the first peer immediately, or a crash would leave no member to rejoin through.
             if !memberList.isSaving, memberList.hasNobody(but: configuration.actor) { saveMembers(into: &effects) }
         case .memberDown(let record), .memberLeft(let record):
             confirmations.departed(record.actor, into: &effects)
         case .memberSuspected, .refuted, .left, .versionApplied, .malformed, .chunkRefused, .storeFailed, .confirmed:
             return
         }
-        // A wave of changes is one write.
+        // A burst of changes causes one write.
         guard !memberList.isScheduled else { return }
         memberList.isScheduled = true
         effects.append(.schedule(.node(.saveMembers), at: now + configuration.memberSaveDelay))

@@ -1,5 +1,5 @@
 extension Node {
-    /// From now on all machines and chaos points draw from other streams: for a simulator that tries another future. Between two events.
+    /// Replaces the random streams of all state machines and chaos points, so that the simulator can fork a run. Call it between events.
     package mutating func reseed(_ random: Random) {
         membership.prober.random = random.fork("probe")
         membership.gossipRandom = random.fork("gossip")

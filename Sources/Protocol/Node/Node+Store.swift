@@ -1,13 +1,13 @@
-/// What the node gives the store, and what it makes of the answers.
+/// Gives the store its batches, and handles its results.
 extension Node {
-    /// Gives the store the next batch while its hands are free.
+    /// Gives the store further batches until it has the configured number of operations.
     mutating func fillStore(into effects: inout Effects) {
         while intake.hasWaiting, intake.operations < max(1, configuration.applyOperations) {
             if chaos.point(.batchLate) { return }
             let token = operations.give(.apply)
             let limit = chaos.point(.batchOfOne) ? 1 : Int.max
             guard let operation = intake.nextOperation(token: token, limit: limit) else {
-                preconditionFailure("something waits for the store")
+                preconditionFailure("a non-empty apply queue must produce an operation")
             }
             effects.append(.store(operation, token))
         }
@@ -21,7 +21,7 @@ extension Node {
             sync.absent.storeSucceeded()
             var isComplete = batch.chunks.map { ledger.isComplete($0.actor, $0.version) }
             note(changes, now: now)
-            // Every version that this batch made complete, once, whichever of its chunks was the last.
+            // Report each version that this batch completed once, whichever of its chunks came last.
             for (index, id) in batch.chunks.enumerated() where !isComplete[index] && ledger.isComplete(id.actor, id.version) {
                 effects.append(.notify(.versionApplied(id.actor, version: id.version)))
                 for later in index..<batch.chunks.count where batch.chunks[later].isSameVersion(as: id) { isComplete[later] = true }
@@ -40,7 +40,7 @@ extension Node {
         case (.examine(let session), .audit), (.examine(let session), .unsupported), (.examine(let session), .failed):
             toSync(.examined(reply.auditResult, for: session), now)
         case (.copy(let purpose), .snapshot(let result)):
-            // No `versionApplied`: there may be millions, and none was merged.
+            // A snapshot reports no `versionApplied`: it may contain millions of versions, and none was merged individually.
             if case .installed(let changes) = result { note(changes, now: now) }
             toSync(.copyAnswered(result, purpose), now)
         case (.copy(let purpose), .unsupported): toSync(.copyAnswered(.refused("the store knows nothing of copies"), purpose), now)
@@ -53,11 +53,11 @@ extension Node {
     }
 
     private mutating func answered(_ token: StoreToken) -> Intake.Batch {
-        guard let batch = intake.answered(token) else { preconditionFailure("an apply operation that is out has a batch") }
+        guard let batch = intake.answered(token) else { preconditionFailure("an outstanding apply operation must have a batch") }
         return batch
     }
 
-    /// The store went on by itself: versions that waited for a schema are merged.
+    /// Handles changes that the store made in the background, such as merging deferred versions.
     mutating func storeUpdated(_ update: StoreUpdate, now: Instant, into effects: inout Effects) {
         if update.mayAcceptRefused { toSync(.schemaChanged, now) }
         let changes = update.changes
@@ -71,13 +71,13 @@ extension Node {
         for (actor, version) in applied { effects.append(.notify(.versionApplied(actor, version: version))) }
     }
 
-    /// Takes note of what is on disk now, and lets the machines know.
+    /// Applies committed changes to the ledger, and notifies the state machines.
     mutating func note(_ changes: [LedgerChange], now: Instant) {
         for change in changes { sync.apply(change, to: &ledger) }
         if !chaos.point(.digestLate) { tellDigest(now: now) }
     }
 
-    /// Lets the machines know of the ledger's digest.
+    /// Passes the ledger's digest to membership and sync.
     mutating func tellDigest(now: Instant) {
         guard membership.digest != ledger.fingerprint else { return }
         membership.digest = ledger.fingerprint

@@ -17,14 +17,14 @@ public struct Node {
     public enum Timer: Hashable, Sendable {
         /// The members changed a moment ago: persist them.
         case saveMembers
-        /// Regular upkeep: persist the members if their list differs from what was saved.
+        /// Periodic maintenance: persist the members if they differ from the saved list.
         case maintenance
-        /// Somebody waits for confirmations: ask again, or answer.
+        /// A confirmation is pending: repeat its question, or report its result.
         case confirmation
     }
 
     public private(set) var configuration: NodeConfiguration
-    /// What is known of every actor's versions; equal to the store's once the store has answered everything.
+    /// The versions that this node has. It equals the store's ledger once the store has responded to all operations.
     public internal(set) var ledger: VersionLedger
 
     var membership: Membership
@@ -34,16 +34,16 @@ public struct Node {
     var operations = StoreOperations()
     var memberList: MemberList
     var confirmations: Confirmations
-    /// Nil without `MemberFeatures.conditions`.
+    /// Nil without `MemberFeatures.healthReports`.
     var conditions: Conditions?
     var notified = NotificationState()
-    /// Who answers at the address that this node tells others, as a peer says. Of interest while nobody is heard.
+    /// The member that, according to a peer, has the address that this node advertises. It explains why no peer responds.
     public internal(set) var addressHolder: ActorID?
-    /// Who sent something of another cluster last.
+    /// The address of the last node of another cluster that sent this node a message.
     public internal(set) var stranger: Address?
-    /// `Membership.revision` as broadcast was told it last.
+    /// The last `Membership.revision` that broadcast was notified of.
     private var membersRevision: UInt64 = 0
-    /// For the points of the node itself.
+    /// The chaos points of the node itself.
     var chaos: Chaos
 
     // Buffers that are reused from event to event, so that the hot path does not allocate.
@@ -52,13 +52,14 @@ public struct Node {
     var syncOutputs: [Sync.Output] = []
 
     /// - Parameters:
-    ///   - ledger: what the store knew when it was opened.
-    ///   - members: the members that were persisted, to rejoin through when no bootstrap address answers.
+    ///   - ledger: the store's ledger when it was opened.
+    ///   - members: the persisted members, used to rejoin when no bootstrap address responds.
     public init(configuration: NodeConfiguration, ledger: VersionLedger, members: [MemberRecord]) {
         var configuration = configuration
         configuration.attributes = configuration.attributes.with(features: .core)
         if members.count > Broadcast.searchingMembers, let own = members.first(where: { $0.actor == configuration.actor }) {
-            // The last process may have found its region, and with that taken a generation of which the store knows by this list alone.
+            // The previous process may have taken a new generation when it detected its region. The store knows that generation only from
+            // this list.
             configuration.generation = max(configuration.generation, min(own.generation, MemberClaim.counterLimit - 1) + 1)
         }
         self.configuration = configuration
@@ -86,9 +87,8 @@ public struct Node {
         }
     }
 
-    /// Takes one event and appends what the node wants done about it. Never suspends, blocks, reads a clock, or fails
-    /// because of a peer's input. Traps when the engine breaks its side of the contract: an answer of the store to a question
-    /// that was not asked, or a local transaction of another actor.
+    /// Handles one event and appends the resulting effects. It never suspends, blocks, reads a clock, or fails because of a peer's input.
+    /// It traps if the engine breaks its contract, with a store result that was not requested or a local transaction of another actor.
     public mutating func handle(_ event: Event, now: Instant, into effects: inout Effects) {
         if let command = event.encodedCommand { return handle(input: .command(command), now: now, into: &effects) }
         if configuration.chaos.isOn { tellDigest(now: now) }
@@ -105,7 +105,7 @@ public struct Node {
         case .sessionReceived(let id, let bytes): toSync(.sessionReceived(id, bytes: bytes), now)
         case .sessionFinished(let id): toSync(.sessionFinished(id), now)
         case .sessionLost(let id): toSync(.sessionLost(id), now)
-        // Sessions report their own loss, and whether the peer is alive is for probes to find out.
+        // Sessions report their own loss, and only probes decide whether the peer is alive.
         case .peerLost(let peer): toBroadcast(.peerLost(peer), now)
         case .bootstrapResolved(let addresses): toMembership(.bootstrapResolved(addresses), now)
         case .deadlinePassed(.membership(let timer)): toMembership(.deadlinePassed(timer), now)
@@ -118,7 +118,7 @@ public struct Node {
             storeReplied(token, StoreReply(result, answering: operations.kind(of: token)), now: now, into: &effects)
         case .storeChanged(let changes): storeUpdated(StoreUpdate(encoded: changes), now: now, into: &effects)
         case .commanded(.leave):
-            // What waits for a batch goes before the farewell, after which the engine may close.
+            // Send the batched chunks before the leave messages, after which the engine may shut down.
             toBroadcast(.leaving, now)
             routeBroadcast(now: now, into: &effects)
             toMembership(.leaveRequested, now)
@@ -197,7 +197,7 @@ public struct Node {
         var reader = ByteReader(bytes)
         let envelope: Envelope
         do throws(MalformedInput) {
-            guard bytes.count <= configuration.limits.messageBytes else { throw MalformedInput("a message of \(bytes.count) bytes") }
+            guard bytes.count <= configuration.limits.messageBytes else { throw MalformedInput("\(bytes.count) bytes exceed the message size limit") }
             envelope = try Envelope.read(from: &reader)
         } catch {
             effects.append(.measure(.received(.unknown, bytes: bytes.count)))
@@ -215,7 +215,7 @@ public struct Node {
             toBroadcast(.received(reader, from: sender), now)
         case .sync:
             effects.append(.measure(.received(.sync, bytes: bytes.count)))
-            effects.append(.notify(.malformed(from: sender, reason: "sync outside a session")))
+            effects.append(.notify(.malformed(from: sender, reason: "a sync message outside a session")))
         case nil where envelope.kind == AddressNotice.kind: noticed(reader, from: sender, into: &effects)
         case nil where envelope.kind == ConditionMessage.kind && conditions != nil:
             receiveConditions(reader, from: sender, now: now, into: &effects)
@@ -229,7 +229,7 @@ public struct Node {
         guard let first = chunks.first?.id else { return }
         precondition(
             chunks.allSatisfy { $0.id.actor == configuration.actor && $0.id.version == first.version },
-            "a local transaction is one version of this node's own actor")
+            "a local transaction must be one version of this node's own actor")
         note([.completed(first.actor, versions: first.version...first.version)], now: now)
         toBroadcast(.committed(chunks), now)
     }
@@ -245,7 +245,7 @@ public struct Node {
             case .sendMessage(let address, let bytes): effects.append(.sendMessage(to: address, bytes: bytes))
             case .schedule(let timer, let instant): effects.append(.schedule(.membership(timer), at: instant))
             case .measure(let measurement): effects.append(.measure(measurement))
-            // Rides on every probe and needs nothing of the context, which is not free to make.
+            // This comes with every probe, so it bypasses `toSync` and the cost of building a context.
             case .digestHeard(let peer, let digest):
                 sync.absent.heard(digest, ledger)
                 sync.heard(digest, from: peer, now: now, into: &syncOutputs)
@@ -306,7 +306,7 @@ public struct Node {
             case .copyNews(let news): effects.append(notification: .snapshot(news))
             case .read(let request, let id): effects.append(task: .read(request), operations.give(.read(id)))
             case .arrived(let chunk):
-                // A session brings what broadcast has brought meanwhile, too.
+                // A session may also deliver chunks that broadcast has delivered in the meantime.
                 if ledger.contains(chunk.id) { effects.append(.measure(.duplicate(chunk.id))) } else { _ = offer(chunk, into: &effects) }
             case .arrivedTogether(let chunks, let empties):
                 intake.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
@@ -318,7 +318,7 @@ public struct Node {
         giveBack(&outputs, to: &syncOutputs)
     }
 
-    /// Returns true when the chunk is new to us and now waits for the store.
+    /// Returns true if the chunk is new and has entered the apply queue.
     private mutating func offer(_ chunk: Chunk, into effects: inout Effects) -> Bool {
         switch chaos.point(.intakeFull) ? .full(.pendingChunks) : intake.offer(chunk) {
         case .taken: return true
@@ -342,7 +342,7 @@ private func take<Output>(_ outputs: inout [Output]) -> [Output] {
     return taken
 }
 
-/// Keeps the memory of a drained buffer, unless it is large or routing has filled the other one meanwhile.
+/// Reuses a drained buffer, unless it is large or routing has filled its replacement in the meantime.
 private func giveBack<Output>(_ handled: inout [Output], to outputs: inout [Output]) {
     if outputs.isEmpty, handled.capacity <= 1_024 { swap(&handled, &outputs) }
 }

@@ -1,20 +1,20 @@
-/// A look at a node from outside, for the admin socket and for reports.
+/// A point-in-time summary of a node's queues and sessions, for the admin socket and for reports.
 public struct NodeStatus: Hashable, Sendable {
-    /// Chunks that wait for the store or are in its hands, and their bytes.
+    /// The number and size of the chunks in the apply queue, including those that the store is working on.
     public var pendingChunks: Int
     public var pendingBytes: Int
-    /// Those of them that came together, for one transaction: they were counted where they were kept.
+    /// How many of those belong to groups for one transaction, which do not count against the queue's limits.
     public var joinedChunks = 0
-    /// Store operations that are not answered.
+    /// The number of outstanding store operations.
     public var storeOperations: Int
-    /// Chunks that are kept to answer grafts, and their bytes.
+    /// The number and size of the chunks cached to answer grafts.
     public var cachedChunks: Int
     public var cachedBytes: Int
-    /// Chunks that were announced and have not come.
+    /// The number of chunks that were announced and have not arrived.
     public var missingChunks: Int
     public var ownSessions: Int
     public var servedSessions: Int
-    /// Peers that are known to have something that this node lacks.
+    /// The number of peers known to have versions that this node lacks.
     public var differingPeers: Int
     /// Alive and suspected members, this node included.
     public var aliveMembers: Int
@@ -23,11 +23,10 @@ public struct NodeStatus: Hashable, Sendable {
 }
 
 extension Node {
-    /// Digest of everything that is known here; equal digests mean equal contents.
+    /// The ledger's digest. Nodes with equal digests have the same versions.
     public var digest: Fingerprint { ledger.fingerprint }
 
-    /// True when this node has, or has had since it started, everything that its peers knew at some moment since then, written and to be
-    /// read.
+    /// True once this node has caught up: at some moment since its start, it had stored everything that its peers knew.
     public var isLevel: Bool { notified.isLevel || isCaughtUpNow }
 
     /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
@@ -38,20 +37,20 @@ extension Node {
             && sync.levelPeers.suffice(among: membership.members, ledger, hasDifferences: !sync.book.differences.isEmpty)
     }
 
-    /// What tells missing versions from numbers that were never given out.
+    /// Distinguishes missing versions from version numbers that were skipped.
     public var absentVersions: AbsentVersions { sync.absent.believing(membership.all) }
-    /// Tells what an earlier process of this node knew, as `AbsentVersions.bytes` had it.
+    /// Restores the `AbsentVersions.bytes` that an earlier process of this node saved.
     public mutating func recall(absentVersions bytes: [UInt8]) { sync.absent.recall(bytes, ledger) }
 
-    /// Moves with each change of `absentVersions`.
+    /// Changes whenever `absentVersions` does.
     public var absentRevision: Int { sync.absent.revision }
 
-    /// Another process that lives under this node's identity, on a copy of its database.
+    /// Another process that is using this node's actor ID, on a clone of its database.
     public var twin: Membership.Twin? { membership.twin }
-    /// Those that have given that up, the newest last.
+    /// The clones that have since taken their own actor IDs, newest last.
     public var copies: [FormerIdentity] { membership.copies }
 
-    /// What the comparison with other replicas has found. Cheap enough for each event.
+    /// The findings of the row-by-row comparison with other replicas. Cheap enough to read after every event.
     public var auditStatus: AuditStatus { sync.audit.status }
 
     public var status: NodeStatus {
@@ -63,7 +62,7 @@ extension Node {
             digest: ledger.fingerprint, audit: sync.audit.status)
     }
 
-    /// Traps with a sentence when a state that must never occur has occurred. Costs little: for after every event.
+    /// Traps if an invariant is violated. Cheap enough to call after every event.
     public func checkInvariants() {
         membership.checkInvariants()
         broadcast.checkInvariants()
@@ -71,12 +70,12 @@ extension Node {
         intake.checkInvariants()
         confirmations.checkInvariants()
         let isLate = configuration.chaos.isOn
-        precondition(isLate || membership.digest == ledger.fingerprint, "peers are told the digest of the present ledger")
-        precondition(intake.operations <= max(1, configuration.applyOperations), "the store has no more batches than configured")
-        precondition(isLate || !intake.hasWaiting || intake.operations > 0, "nothing waits while the store's hands are free")
+        precondition(isLate || membership.digest == ledger.fingerprint, "membership must advertise the current ledger digest")
+        precondition(intake.operations <= max(1, configuration.applyOperations), "the store has more batches than configured")
+        precondition(isLate || !intake.hasWaiting || intake.operations > 0, "the store must not be idle while chunks are queued")
     }
 
-    /// As `checkInvariants()`, and recomputes the whole ledger: for the end of a run.
+    /// Like `checkInvariants()`, and also recomputes the whole ledger. Meant for the end of a run.
     public func checkThoroughly() {
         checkInvariants()
         ledger.checkInvariants()

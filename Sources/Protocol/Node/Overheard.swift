@@ -1,18 +1,18 @@
-/// What a datagram or message obliges its receiver to, and what its sender vouches for: read beside the node, by whoever wants to know
-/// whether nodes do what they must.
+/// Decodes a datagram or message for an outside observer: what it obliges the receiver to do, and what the sender asserts. The simulator
+/// uses this to check that nodes meet their obligations.
 package struct Overheard: Sendable {
-    /// A probe: its target has to acknowledge this number.
+    /// A ping, which its target must acknowledge with this sequence number.
     package private(set) var probe: (sequence: UInt64, target: ActorID)?
-    /// The number of the probe that is acknowledged.
+    /// The sequence number of the ping that is acknowledged.
     package private(set) var acknowledged: UInt64?
-    /// What the sender has.
+    /// The sender's ledger digest.
     package private(set) var digest: (of: ActorID, value: Fingerprint)?
-    /// Members that are said to be suspected or down.
+    /// The members that are claimed to be suspect or down.
     package private(set) var accused: [Member] = []
-    /// Versions that a member says it has: the sender, or one whose answer it passes on.
+    /// The versions that a member confirms to have. It is the sender, or a member whose confirmation the sender forwards.
     package private(set) var confirmed: [(holder: ActorID, version: ActorVersion)] = []
 
-    /// Of bytes that this build cannot read, nothing.
+    /// Bytes that cannot be decoded give an empty result.
     package init(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         switch (try? Envelope.read(from: &reader)).flatMap({ MessageKind(rawValue: $0.kind) }) {

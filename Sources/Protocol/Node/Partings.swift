@@ -1,15 +1,16 @@
-/// Decides what is to be done about each copy, once.
+/// Decides which `CloneResolution` each clone of this node requires, and issues each one only once.
 ///
-/// Machines that are made of one image start within the same millisecond, so that alone does not tell them apart: having parted from one
-/// of them must not hide the next, to which this node may have to leave the identity.
+/// Machines created from one image can start in the same millisecond, so the start time alone does not distinguish clones. Having resolved
+/// one must not hide the next, to which this node may have to give up its actor ID.
 struct Partings {
-    /// The oldest is forgotten beyond it, and would be asked for again: the store knows what it has done.
+    /// Beyond this many, the oldest resolution is dropped and may be issued again. That is harmless, because the store knows what it has
+    /// done.
     static let limit = 64
 
     private var asked: [Parting] = []
     private var lastCopy: FormerIdentity?
 
-    /// Nil when nothing new follows.
+    /// The resolution for a running clone; nil if it has already been issued.
     mutating func meet(_ twin: Membership.Twin, beside own: MemberRecord, _ life: MemberLife) -> Parting? {
         ask(
             Parting(
@@ -17,7 +18,7 @@ struct Partings {
                 copy: twin.life.startedAt, address: twin.record.address))
     }
 
-    /// - Parameter copies: those that have identities of their own by now, the newest last. This node may never have talked with them.
+    /// - Parameter copies: the clones that now have their own actor IDs, newest last. This node may never have been in contact with them.
     mutating func hear(of copies: [FormerIdentity]) -> [Parting] {
         guard copies.last != lastCopy else { return [] }
         lastCopy = copies.last

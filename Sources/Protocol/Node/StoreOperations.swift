@@ -1,9 +1,9 @@
-/// The store operations that are out, by token.
+/// The outstanding store operations by token, with the purpose of each, so that a result can be routed to its requester.
 struct StoreOperations: Sendable {
     enum Purpose: Hashable, Sendable {
         case apply
         case read(SessionID)
-        /// For the audit, which numbers its questions.
+        /// An audit task, with the audit's serial number for it.
         case audit(UInt64)
         /// For a peer's audit.
         case examine(SessionID)
@@ -12,12 +12,12 @@ struct StoreOperations: Sendable {
     }
 
     private var next: UInt64 = 0
-    /// Apply operations, served sessions and one list of members: a handful.
+    /// Only a handful: the apply operations, one read per served session, and one member list.
     private var out: [(token: StoreToken, purpose: Purpose)] = []
 
     var count: Int { out.count }
 
-    /// A new token.
+    /// Registers an operation and returns its token.
     mutating func give(_ purpose: Purpose) -> StoreToken {
         let token = StoreToken(next)
         next += 1
@@ -40,7 +40,7 @@ struct StoreOperations: Sendable {
 
     private func index(of token: StoreToken) -> Int {
         guard let index = out.firstIndex(where: { $0.token == token }) else {
-            preconditionFailure("the store answers each operation once: token \(token.number) is not out")
+            preconditionFailure("the store must respond to each operation once: token \(token.number) is not outstanding")
         }
         return index
     }

@@ -1,7 +1,7 @@
-/// Nodes of other clusters ignore each other, but tell each other that they do.
+/// Nodes of different clusters ignore each other's messages, but tell each other that they do.
 extension Node {
-    /// Without an answer a node with a wrong cluster number would not learn why it is alone. The answer is a notice without content, to
-    /// which nobody answers.
+    /// Without a reply, a node with the wrong cluster ID would never learn why it is alone. The reply is an empty notice, which is never
+    /// answered in turn.
     mutating func ignore(_ envelope: Envelope, from sender: Address, isDatagram: Bool, into effects: inout Effects) {
         if stranger != sender { effects.append(notification: .foreignNodeSeen(sender)) }
         stranger = sender

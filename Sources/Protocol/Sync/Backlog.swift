@@ -1,5 +1,5 @@
-/// What peers have offered and this node has not stored yet. Unlike the needs of a session, it outlives a broken session and includes
-/// the versions that were requested from another peer or refused.
+/// The versions that peers have offered and this node has not stored yet. Unlike a session's `SyncNeeds`, it outlives a broken session and
+/// includes the versions that were requested from another peer or refused.
 struct Backlog: Sendable {
     /// With more peers than this, the smallest offer and the earliest arrival are dropped.
     private static let peerLimit = 8
@@ -7,7 +7,7 @@ struct Backlog: Sendable {
     private static let arrivalTimeout = Duration.seconds(30)
 
     private var offers: [(peer: ActorID, state: PeerState, versions: UInt64)] = []
-    /// Members that have come up while this node had gaps, and have not told yet whether they can fill them.
+    /// Members that came up while this node had gaps, and have not reported yet whether they can fill them.
     private var arrivals: [(peer: ActorID, at: Instant)] = []
 
     mutating func expect(_ peer: ActorID, now: Instant) {
@@ -15,7 +15,7 @@ struct Backlog: Sendable {
         arrivals.append((peer, now))
     }
 
-    /// A peer has told its state, which has this many versions that are missing here.
+    /// Records a peer's state, which has this many versions that are missing here.
     mutating func add(_ state: PeerState, of peer: ActorID, versions: UInt64) {
         remove(peer)
         guard versions > 0 else { return }

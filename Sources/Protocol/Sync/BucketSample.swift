@@ -1,8 +1,9 @@
-/// The lowest bits of the digests of a ledger's buckets: too few to prove buckets equal, enough to tell about how many actors differ.
+/// The lowest bits of a ledger's bucket digests. They are too few to prove that buckets are equal, but enough to estimate how many actors
+/// differ between two ledgers, which determines the size of a `Sketch`.
 ///
-/// Source: linear counting after Whang et al., 1990.
+/// Source: linear counting (Whang et al., 1990).
 struct BucketSample: Hashable, Sendable {
-    /// Bits of each digest: 2 or 4.
+    /// The number of bits per digest: 2 or 4.
     private let depth: Int
     private let bytes: [UInt8]
 
@@ -16,16 +17,17 @@ struct BucketSample: Hashable, Sendable {
         (self.depth, self.bytes) = (depth, bytes)
     }
 
-    /// What fits into a greeting: 32 buckets in 8 bytes.
+    /// A sample that fits in a greeting: 32 buckets in 8 bytes.
     static func coarse(of ledger: VersionLedger) -> BucketSample { BucketSample(of: ledger, bucketBits: 5, depth: 2) }
 
-    /// A bucket for each actor, as far as there are so many: 16 to 128 bytes.
+    /// A sample with about one bucket per actor, up to the maximum: 16 to 128 bytes.
     static func fine(of ledger: VersionLedger) -> BucketSample {
         let bits = Int.bitWidth - max(ledger.actors.count - 1, 0).leadingZeroBitCount
         return BucketSample(of: ledger, bucketBits: min(max(bits, 5), VersionLedger.bucketBits), depth: 4)
     }
 
-    /// How many actors differ between the sample's ledger and this one: at least, and probably. Nil when they are too many to count.
+    /// A lower bound and an estimate of the number of actors that differ between the sample's ledger and this one. The estimate is nil if
+    /// they are too many to count.
     func differing(from ledger: VersionLedger) -> (least: Int, likely: Int?) {
         let ours = BucketSample(of: ledger, bucketBits: buckets.trailingZeroBitCount, depth: depth)
         let mask: UInt8 = (1 << depth) - 1
@@ -33,7 +35,8 @@ struct BucketSample: Hashable, Sendable {
         for (left, right) in zip(bytes, ours.bytes) where left != right {
             for shift in stride(from: 0, to: 8, by: depth) where ((left ^ right) >> shift) & mask != 0 { seen += 1 }
         }
-        // Actors fall into buckets one by one until so many are expected to show; one in 2^depth that differ looks the same.
+        // Add actors one by one until the expected number of visibly different buckets reaches `seen`. One in 2^depth different buckets
+        // looks equal.
         let whole = 1 << 24
         var untouched = whole
         for count in 0...(3 * buckets) {
@@ -53,7 +56,7 @@ struct BucketSample: Hashable, Sendable {
     init(fineFrom reader: inout ByteReader) throws(MalformedInput) {
         let content = try reader.readBytes()
         guard content.count.nonzeroBitCount == 1, content.count <= VersionLedger.bucketCount / 2 else {
-            throw MalformedInput("a sample of \(content.count) bytes")
+            throw MalformedInput("invalid bucket sample size of \(content.count) bytes")
         }
         depth = 4
         bytes = Array(content)

@@ -1,13 +1,13 @@
-/// What a node that catches up keeps back, so that nobody sees half of it.
+/// Holds back chunks while a node catches up, so that readers never see a partly applied state.
 ///
-/// A peer leaves out what later versions have overwritten. What it sends of such a version is whole only together with those, and what it
-/// calls empty is so only where they are. So both wait here until all that the peer had has come, and go to the store in one transaction,
-/// together with whatever else is about rows that several versions wrote. If the peer is gone before that, what it had left out counts as
-/// never heard of, and others are asked for it: `docs/internals/merging.md`, "Catching up".
+/// A sync server omits cells that later versions have overwritten. A version reduced in this way, or reported as empty, is consistent only
+/// together with those later versions. Both therefore wait here until everything that the server had has arrived. They then go to the store
+/// in one transaction, together with all other chunks for rows that several versions wrote. If the server is lost before that, its reduced
+/// and empty versions are discarded and requested from other peers (`docs/internals/merging.md`, "Catching up").
 struct CatchUp: Sendable {
     private struct Part: Sendable {
         var chunk: Chunk
-        /// Whose answer it is, while that is not over.
+        /// The session that delivered the chunk, while that session is unfinished.
         var session: SessionID?
     }
 
@@ -22,13 +22,13 @@ struct CatchUp: Sendable {
     private var empties: [Empty] = []
     private var names: Set<ChunkID> = []
     private var bytes = 0
-    /// Every version of which something is here.
+    /// All versions of which something is held.
     private(set) var versions: [ActorID: IntervalSet] = [:]
-    /// The states of the servers whose finished sessions brought it.
+    /// The states of the servers whose finished sessions delivered held chunks.
     private(set) var offers: [PeerState] = []
-    /// When the first of it came.
+    /// When the first held chunk arrived.
     private(set) var since = Instant.zero
-    /// It was more than is kept back. Until the sessions at hand are over, what comes is merged as it comes.
+    /// The limit was exceeded. Until the current sessions end, chunks are merged as they arrive.
     private(set) var isOverflown = false
 
     init(limits: Limits) {
@@ -40,7 +40,7 @@ struct CatchUp: Sendable {
 
     func contains(_ id: ChunkID) -> Bool { !names.isEmpty && names.contains(id) }
 
-    /// - Parameter session: whose answer the chunk is; nil when broadcast brought it.
+    /// - Parameter session: the session that delivered the chunk; nil if broadcast did.
     mutating func hold(_ chunk: Chunk, from session: SessionID?, now: Instant) {
         guard names.insert(chunk.id).inserted else { return }
         if isEmpty { since = now }
@@ -55,16 +55,16 @@ struct CatchUp: Sendable {
         versions[empty.actor, default: IntervalSet()].insert(empty.versions)
     }
 
-    /// True when nothing more can be kept back.
+    /// True if a limit has been reached.
     var isFull: Bool { parts.count >= chunkLimit || bytes >= byteLimit || empties.count >= chunkLimit }
 
-    /// Nothing is kept back until `reset`.
+    /// Stops holding chunks back until `reset`.
     mutating func overflow() { isOverflown = true }
 
-    /// The sessions at hand are over.
+    /// Called when the current sessions have ended.
     mutating func reset() { isOverflown = false }
 
-    /// A session has brought all that its server had.
+    /// Records that a session has delivered everything that its server had.
     mutating func settle(_ session: SessionID, offer: PeerState) {
         guard holdsAnything(from: session) else { return }
         offers.append(offer)
@@ -72,7 +72,7 @@ struct CatchUp: Sendable {
         for index in empties.indices where empties[index].session == session { empties[index].session = nil }
     }
 
-    /// A session ended before its time: what its server left out cannot be accounted for.
+    /// Discards the reduced and empty versions of a session that ended early, because the versions that overwrote them may never arrive.
     mutating func forsake(_ session: SessionID) {
         guard holdsAnything(from: session) else { return }
         let kept = parts.filter { $0.session != session || $0.chunk.ties != .reduced }
@@ -90,7 +90,7 @@ struct CatchUp: Sendable {
         parts.contains { $0.session == session } || empties.contains { $0.session == session }
     }
 
-    /// Takes everything out.
+    /// Removes and returns everything that is held.
     mutating func take() -> VersionGroup {
         defer { (parts, empties, names, bytes, versions, offers) = ([], [], [], 0, [:], []) }
         return VersionGroup(chunks: parts.map(\.chunk), empties: empties.map(\.versions))
@@ -98,6 +98,6 @@ struct CatchUp: Sendable {
 
     func checkInvariants() {
         precondition(names.count == parts.count, "each chunk is held once")
-        precondition(parts.isEmpty == (bytes == 0) || parts.allSatisfy(\.chunk.body.isEmpty), "the bytes held are those of chunks")
+        precondition(parts.isEmpty == (bytes == 0) || parts.allSatisfy(\.chunk.body.isEmpty), "the held byte count must match the held chunks")
     }
 }

@@ -1,57 +1,59 @@
-/// A session that this node opened, to fetch what it lacks.
+/// The state of a sync session that this node opened to fetch the versions that it lacks.
 struct ClientSession: Sendable {
     enum State: Sendable {
-        /// We greeted; the server has not answered.
+        /// The greeting was sent, and the server has not responded.
         case greeting
-        /// We answered the server's sample, for which a sketch of this width was in order. After the last such answer no sample may come.
+        /// The client has answered the server's sample, which called for a sketch of this width. After the last such answer, no further
+        /// sample is allowed.
         case comparing(width: Int, isLast: Bool)
-        /// The server tells what it knows.
+        /// The server is sending its state.
         case learning(PeerState, bytes: Int)
-        /// A request is out: what it asks, and what is left to ask after it.
+        /// A request is outstanding: the requested versions, and those left to request afterwards.
         case requesting([ReadRequest.Want], SyncNeeds)
-        /// The store has to catch up before the next request.
+        /// The next request is waiting for the apply queue to drain.
         case holding(SyncNeeds)
-        /// A copy of the database is asked for, or comes, in place of these versions (`CopyTaker`).
+        /// A snapshot is being requested or received instead of these versions (`SnapshotReceiver`).
         case copying(SyncNeeds)
-        /// It has brought everything, and the two sides compare rows.
+        /// All versions have been fetched, and the two sides are comparing rows.
         case auditing
-        /// We finished our side and wait for the server to finish its own.
+        /// This node has closed its direction and is waiting for the server to close its own.
         case finishing
     }
 
     let id: SessionID
     let server: MemberRecord
     let openedAt: Instant
-    /// When something last arrived.
+    /// When data last arrived.
     var heardAt: Instant
-    /// The server was asked a moment ago: what others lacked then, it lacks, too.
+    /// The server was asked recently, so it cannot supply the incomplete versions either (`IncompleteVersions`).
     let isAskedAgain: Bool
     var decoder: FrameDecoder
     var state: State = .greeting
-    /// What the server has told of its versions, including its news.
+    /// The server's state, including the updates that it sent later.
     var offer = PeerState()
     var approach = RefusalBook.Approach.fetch
-    /// No request before this.
+    /// The earliest time for the next request.
     var notBefore = Instant.zero
     var hasAsked = false
     /// The server had more than a few versions that were missing here.
     var isFarBehind = false
-    /// The server had much to tell, and nothing that was missing here.
+    /// The server sent a large state that contained nothing new.
     var isCostly = false
-    /// What it brought.
+    /// The number and size of the chunks fetched.
     var chunks = 0
     var bytes = 0
-    /// What arrived since the last request went out; a request without any of it must not be repeated.
+    /// The frames and bytes received since the last request. A request that got nothing must not be repeated.
     var answers = 0
     var answeredBytes = 0
-    /// What the last request asked, once its answer is over and before the queue has been told of all of it.
+    /// The versions of the last finished response, until all its chunks have been offered to the apply queue.
     var landed: [ReadRequest.Want] = []
-    /// What the server came to know while it answered, by actor: what it left out may have been overwritten by that.
+    /// The states of the actors that changed at the server while it responded. Their new versions may have overwritten cells that it
+    /// omitted.
     var news = SortedDictionary<ActorID, ActorState>()
-    /// How often news was asked for.
+    /// How often the versions in `updates` have been requested.
     var newsRounds = 0
 
-    /// What is on its way to us.
+    /// The versions that are in flight to this node.
     var asked: [ReadRequest.Want] {
         switch state {
         case .requesting(let asked, _): asked
@@ -59,7 +61,7 @@ struct ClientSession: Sendable {
         }
     }
 
-    /// True while the session fetches what was found to be missing.
+    /// True while the session is finding or fetching missing versions.
     var isFetching: Bool {
         switch state {
         case .comparing, .learning, .requesting, .holding, .copying: true
@@ -67,7 +69,7 @@ struct ClientSession: Sendable {
         }
     }
 
-    /// True while the session could still bring something.
+    /// True while the session could still deliver something.
     var isActive: Bool {
         switch state {
         case .greeting, .comparing, .learning, .requesting, .holding, .copying, .auditing: true
@@ -76,20 +78,20 @@ struct ClientSession: Sendable {
     }
 }
 
-/// A session that a peer opened with this node.
+/// The state of a sync session that a peer opened with this node.
 struct ServedSession: Sendable {
     enum State: Sendable {
-        /// The client has not greeted.
+        /// The client has not sent its greeting.
         case opened
-        /// We wait for a sketch: after a sample, or of the width that we asked for. After the last sample no other may follow.
+        /// Waiting for a sketch, either after a sample or of a requested width. No further sample may follow the last one.
         case comparing(isLast: Bool, width: Int? = nil)
-        /// Nothing is asked.
+        /// No request is outstanding.
         case idle
-        /// The store reads; what is listed did not fit the bound of a request.
+        /// The store is reading. `overflow` lists the wants that exceeded the limit of one request.
         case reading(overflow: [ReadRequest.Want])
-        /// The store reads rows for an audit.
+        /// The store is reading rows for an audit.
         case examining
-        /// The client has asked for a copy, and the store has not said yet whether that is worth it.
+        /// The client has asked for a snapshot, and the store is estimating whether that is worthwhile.
         case estimatingSnapshot
         case sendingSnapshot
     }
@@ -99,7 +101,7 @@ struct ServedSession: Sendable {
     var heardAt: Instant
     var decoder: FrameDecoder
     var state: State = .opened
-    /// Actors of which we have come to know more since the client was told last, in ascending order; those of the ledger at most.
+    /// The actors that have gained versions since the client last got their state, in ascending order. The ledger's size bounds the list.
     var untold: [ActorID] = []
 
     mutating func changed(_ actor: ActorID) {

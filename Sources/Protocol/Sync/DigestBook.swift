@@ -1,21 +1,20 @@
-/// Which peers may have something that we lack, judged by the digests that ride on probes.
+/// Tracks which peers may have versions that this node lacks, from the ledger digests that are piggybacked on probes.
 ///
-/// A peer whose digest is one that we had ourselves a moment ago is merely behind us: what it knows, we know. The same holds
-/// for a digest that a session has shown to hold nothing for us. So an idle cluster, and one with few writers, opens no
-/// sessions for nothing.
+/// A peer whose digest equals one that this node had recently is merely behind and has nothing new. The same is true of a digest for which
+/// a session found nothing. An idle cluster, or one with few writers, therefore opens no unnecessary sessions.
 struct DigestBook: Sendable {
     struct Difference: Hashable, Sendable {
         var actor: ActorID
         var digest: Fingerprint
-        /// Since when this peer has been known to have something that we lack.
+        /// Since when this peer has been known to have something new.
         var since: Instant
-        /// When it told its digest last.
+        /// When the peer last reported its digest.
         var heardAt: Instant
     }
 
-    /// Peers that are remembered as different. More do not help: any of them leads us on.
+    /// The maximum number of differing peers tracked. More would not help, because a session with any of them makes progress.
     static let differencesLimit = 64
-    /// Digests that are remembered as holding nothing for us.
+    /// The maximum number of digests remembered as having nothing new.
     static let coveredLimit = 512
 
     private(set) var differences: [Difference] = []
@@ -24,17 +23,17 @@ struct DigestBook: Sendable {
 
     init(own: Fingerprint) { cover(own) }
 
-    /// Everything with this digest is ours too: it is, or was, our own digest, or a session found nothing.
+    /// Records that a ledger with this digest has nothing new: the digest is or was this node's own, or a session found nothing.
     mutating func cover(_ digest: Fingerprint) {
         guard covered.insert(digest).inserted else { return }
         order.append(digest)
         if order.count > Self.coveredLimit, let oldest = order.popFirst() { covered.remove(oldest) }
     }
 
-    /// True when a peer with this digest has nothing for us. The empty ledger never has.
+    /// True if a peer with this digest has nothing new. That is always so for the empty ledger.
     func covers(_ digest: Fingerprint) -> Bool { digest == .zero || covered.contains(digest) }
 
-    /// Takes note of a peer's digest. Returns the difference that stands now, if any.
+    /// Records a peer's digest. Returns the resulting difference, if there is one.
     mutating func heard(_ digest: Fingerprint, from actor: ActorID, now: Instant) -> Difference? {
         let index = differences.firstIndex { $0.actor == actor }
         guard !covers(digest) else {
@@ -42,14 +41,14 @@ struct DigestBook: Sendable {
             return nil
         }
         guard let index else {
-            // The oldest gives way: it had its chance.
+            // Evict the oldest difference, which has had the most chances to be picked.
             if differences.count >= Self.differencesLimit { differences.removeFirst() }
             let difference = Difference(actor: actor, digest: digest, since: now, heardAt: now)
             differences.append(difference)
             return difference
         }
-        // While one difference follows another without a moment of agreement, the first one's time counts: under constant
-        // writes every digest is new, and something may be missing all along.
+        // If one difference follows another without agreement in between, keep the time of the first. Under constant writes every digest is
+        // new, and something may have been missing all along.
         if covers(differences[index].digest) { differences[index].since = now }
         differences[index].digest = digest
         differences[index].heardAt = now
@@ -58,7 +57,7 @@ struct DigestBook: Sendable {
 
     mutating func forget(_ actor: ActorID) { differences.removeAll { $0.actor == actor } }
 
-    /// Drops differences that have been made good meanwhile, and those of members that are gone.
+    /// Drops the differences that have been resolved, and those of departed members.
     mutating func prune(members: MemberTable) {
         differences = differences.filter { !covers($0.digest) && members.member($0.actor) != nil }
     }

@@ -1,9 +1,10 @@
-/// Cuts one direction of a session into frames, however the bytes arrive.
+/// Splits one direction of a sync session into frames, however the stream is fragmented.
 ///
-/// First comes an envelope, then frames: a varint length, a kind, a body. A frame that claims to be longer than the bound is
-/// refused as soon as its length is there, before anything of it is kept.
+/// The stream starts with an envelope. Each frame is a varint length, a kind and a body. A frame that exceeds the limit is rejected as soon
+/// as its length is known, before its body is buffered.
 struct FrameDecoder: Sendable {
-    /// Bytes of a frame for which room is made at once. It comes from a member, and is within the bound.
+    /// For a frame of at least this size, the whole buffer is reserved at once. That is safe, because the frame comes from a member and is
+    /// within the limit.
     private static let longFrame = 256 << 10
 
     private let cluster: UInt16
@@ -12,13 +13,13 @@ struct FrameDecoder: Sendable {
     private var head = 0
     private var isPastEnvelope = false
 
-    /// - Parameter limit: bytes of one frame, its kind included.
+    /// - Parameter limit: the maximum size of a frame, including its kind.
     init(cluster: UInt16, limit: Int) {
         self.cluster = cluster
         self.limit = limit
     }
 
-    /// Bytes that wait for the rest of their frame.
+    /// The number of bytes that are waiting for the rest of their frame.
     var buffered: Int { buffer.count - head }
 
     mutating func append(_ bytes: [UInt8]) {
@@ -26,7 +27,7 @@ struct FrameDecoder: Sendable {
             buffer = bytes
             head = 0
         } else {
-            // What was decoded is given back once it is the larger part, so that each byte moves a bounded number of times.
+            // Consumed bytes are removed only once they are more than half of the buffer, so each byte moves a bounded number of times.
             if head > buffer.count / 2 {
                 buffer.removeFirst(head)
                 head = 0
@@ -35,7 +36,7 @@ struct FrameDecoder: Sendable {
         }
     }
 
-    /// The next whole frame, kind first; nil when more bytes are needed. After an error the session cannot go on.
+    /// The next complete frame, starting with its kind; nil if more bytes are needed. After an error the session cannot continue.
     mutating func next() throws(MalformedInput) -> ByteReader? {
         if !isPastEnvelope {
             guard buffered >= Envelope.overhead else { return nil }
@@ -51,8 +52,8 @@ struct FrameDecoder: Sendable {
         guard let (length, prefix) = try frameLength() else { return nil }
         guard buffered >= prefix + length else {
             if length >= Self.longFrame {
-                // Grown bit by bit, or behind the one before it, a long one would be there twice. Its last bytes mostly bring the first
-                // ones of the next.
+                // Growing the buffer gradually, or after the previous frame, would hold a long frame in memory twice. The extra capacity is
+                // for the start of the next frame, which usually arrives with the last bytes.
                 if head > 0 { buffer.removeFirst(head) }
                 head = 0
                 buffer.reserveCapacity(prefix + length + Self.longFrame)
@@ -64,13 +65,13 @@ struct FrameDecoder: Sendable {
         return ByteReader(buffer[start..<head])
     }
 
-    /// The length of the next frame and the bytes that it is written in; nil when it is not there yet.
+    /// The length of the next frame and the size of its length prefix; nil if the prefix is incomplete.
     private func frameLength() throws(MalformedInput) -> (length: Int, prefix: Int)? {
         var value: UInt64 = 0
         for offset in 0..<min(buffered, 10) {
             let byte = buffer[head + offset]
             value |= UInt64(byte & 0x7F) << UInt64(7 * offset)
-            // A tenth byte could overflow, but no bound is that large.
+            // A tenth byte could overflow, but no limit is large enough to need one.
             guard value <= UInt64(limit), offset < 9 else { throw MalformedInput("a frame of more than \(limit) bytes") }
             if byte & 0x80 == 0 {
                 guard value > 0 else { throw MalformedInput("a frame without a kind") }

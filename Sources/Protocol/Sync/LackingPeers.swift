@@ -1,11 +1,12 @@
-/// Versions of which peers have dropped cells that are wanted here. One peer may have kept them, and the store waits for it half a minute
-/// only: so all peers are asked one after the other, each for everything, and none for the same again at once.
+/// Tracks versions that arrived without some cells, because the serving peer had dropped columns that this node still has. Another peer may
+/// have kept them, but the store waits for that for only 30 seconds. Sync therefore asks all peers in turn, each for all such versions, and
+/// does not ask the same peer again right away.
 struct LackingPeers: Sendable {
-    /// How long a peer that was asked is left alone with these versions.
+    /// How long a peer is not asked for these versions again.
     private static let rest = Duration.seconds(8)
-    /// How long peers are asked in turn after the last version that lacked something.
+    /// How long the search continues after the last incomplete version.
     private static let search = Duration.seconds(30)
-    /// Peers that are remembered, and actors, and ranges of each. Beyond that everything may be asked of everybody again.
+    /// Limits on the tracked peers, actors, and ranges per actor. Beyond them, a peer may be asked again too early.
     private static let peerLimit = 256
     private static let actorLimit = 1_024
     private static let rangeLimit = 1_024
@@ -14,7 +15,7 @@ struct LackingPeers: Sendable {
     private var asked: [(peer: ActorID, at: Instant)] = []
     private var end = Instant.zero
 
-    /// The store here wants more of a version than a peer had.
+    /// Records that the store needs more of a version than a peer sent.
     mutating func lacked(_ version: UInt64, of actor: ActorID, now: Instant) {
         if now >= end { versions = [:] }
         end = now + Self.search
@@ -25,13 +26,13 @@ struct LackingPeers: Sendable {
         versions[actor] = known
     }
 
-    /// True while some peer may have kept what others have dropped.
+    /// True while peers are being asked in turn.
     func isSearching(at now: Instant) -> Bool { now < end }
 
-    /// The peer was asked for these versions a moment ago.
+    /// True if the peer was recently asked for these versions.
     func wasAsked(_ peer: ActorID, now: Instant) -> Bool { asked.contains { $0.peer == peer && now - $0.at < Self.rest } }
 
-    /// The peer has told what it has, and is asked for what is wanted here.
+    /// Records that the peer has sent its state and is about to be asked.
     mutating func asks(_ peer: ActorID, now: Instant) {
         asked.removeAll { now - $0.at >= Self.rest }
         guard !wasAsked(peer, now: now) else { return }
@@ -39,15 +40,15 @@ struct LackingPeers: Sendable {
         asked.append((peer, now))
     }
 
-    /// The peer was asked, and nothing came.
+    /// Records that the session with the peer delivered nothing, so it may be asked again.
     mutating func gotNothing(from peer: ActorID) { asked.removeAll { $0.peer == peer } }
 
-    /// Of the first list that has any: those who are next.
+    /// The peers that have not been asked, from the first list that has any.
     func next(among lists: [[ActorID]], now: Instant) -> [ActorID]? {
         guard isSearching(at: now) else { return nil }
         return lists.lazy.map { $0.filter { !wasAsked($0, now: now) } }.first { !$0.isEmpty }
     }
 
-    /// What somebody who was asked a moment ago is not asked for again.
+    /// The versions that a recently asked peer must not be asked for again.
     func resting(at now: Instant) -> [ActorID: IntervalSet] { isSearching(at: now) ? versions : [:] }
 }

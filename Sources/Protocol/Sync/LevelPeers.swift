@@ -1,38 +1,40 @@
-/// Whether a node has had what its peers knew at some moment since it started.
+/// Decides whether a node has caught up: whether, at some moment since its start, it had everything that its peers knew.
 ///
-/// A few peers stand for the cluster. They may be as new as this node, or be gone since, so what others have told of counts against them.
+/// A few peers stand in for the cluster. They may be as new as this node, or may have departed since, so any peer that has reported more
+/// versions overrides them.
 struct LevelPeers: Sendable {
     private struct Lead: Sendable {
         var peer: ActorID
-        /// How many this node will have with those of the peer; it may never, when its store does not take them all.
+        /// The number of versions that this node will have once it has the peer's. It may never get there if its store refuses some.
         var versions: UInt64
         var askedAt: Instant
     }
 
-    /// So many peers stand for the cluster.
+    /// The number of peers that stand in for the cluster.
     private static let wanted = 3
-    /// So many for a new node: hosts are often set up together.
+    /// The number for a new node, which is higher because hosts are often set up together.
     private static let wantedWhenNew = 8
-    /// Peers that are remembered, some of which may be gone.
+    /// The maximum number of peers remembered, some of which may have departed.
     private static let levelLimit = 16
-    /// How long more than `wanted` are waited for, and one with a lead that is not asked: it may be out of reach, or one of thousands.
+    /// How long to wait for more than `wanted` peers, and for a peer that is ahead but is not being synced with: it may be unreachable, or
+    /// one of thousands.
     static let patience = Duration.seconds(30)
 
-    /// The latest that had nothing that this node had not, or will not have once what has come is written.
+    /// The most recent peers that had nothing new, or nothing beyond what is waiting to be stored.
     private var level: [ActorID] = []
-    /// Peers that have told of more, the greatest lead first.
+    /// The peers that have reported more versions, furthest ahead first.
     private var leads: [Lead] = []
-    /// Sessions that have told of more, up to `wanted`.
+    /// The number of sessions that reported more versions, up to `wanted`.
     private var told = 0
-    /// It began with nothing, has met nobody who is far ahead, and its patience is not over.
+    /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
     private var isNew: Bool
     private var firstRound: Instant?
-    /// When a peer had no room for a session, if that was lately.
+    /// When a busy peer last refused a session, if that was recent.
     var refusedAt: Instant?
 
     init(isNew: Bool) { self.isNew = isNew }
 
-    /// The peer has nothing that this node lacks.
+    /// Records that the peer has nothing that this node lacks.
     mutating func add(_ peer: ActorID) {
         if !leads.isEmpty { leads.removeAll { $0.peer == peer } }
         guard !level.contains(peer) else { return }
@@ -40,8 +42,8 @@ struct LevelPeers: Sendable {
         level.append(peer)
     }
 
-    /// A session has told that the peer has `lacking` versions more. Where writes go on there are always a few, so after the first
-    /// sessions only many count.
+    /// Records that a peer has `lacking` more versions. Under constant writes a peer always has a few more, so after the first sessions
+    /// only a large lead counts.
     mutating func isBehind(_ peer: ActorID, lacking: UInt64, isFar: Bool, _ ledger: VersionLedger, now: Instant) {
         if let known = leads.firstIndex(where: { $0.peer == peer }) { leads[known].askedAt = now }
         guard told < Self.wanted || isFar else { return }
@@ -54,7 +56,7 @@ struct LevelPeers: Sendable {
         if leads.count > Self.wanted { leads.removeLast() }
     }
 
-    /// For each round of sync.
+    /// Called in every sync round to expire old entries.
     mutating func age(to now: Instant, sessions: [ClientSession]) {
         let first = firstRound ?? now
         firstRound = first
@@ -64,14 +66,16 @@ struct LevelPeers: Sendable {
         leads.removeAll { now - $0.askedAt >= Self.patience }
     }
 
-    /// Nobody is known to have nothing for this node any more.
+    /// Forgets the peers that had nothing new.
     mutating func forget() { level = [] }
 
-    /// - Parameter hasDifferences: some peer has told a digest that this node never had.
+    /// True if enough peers have confirmed that this node has caught up.
+    ///
+    /// - Parameter hasDifferences: some peer has reported a digest that this node never had.
     func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool) -> Bool {
         let needed = min(members.count - 1, isNew ? Self.wantedWhenNew : Self.wanted)
         guard needed > 0, level.count >= needed, level.count(where: { members.member($0) != nil }) >= needed else { return false }
-        // Who has something has not said yet how much.
+        // Some peer has new versions, but none has reported how many yet.
         if told == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
         guard let most = leads.first(where: { members.member($0.peer) != nil }) else { return true }
         return ledger.completeCount >= most.versions

@@ -1,26 +1,26 @@
-/// What a peer says that it knows of one actor.
+/// A peer's ledger entry for one actor, as it is sent in a sync session.
 struct ActorState: Hashable, Sendable {
     var actor: ActorID
-    /// The highest version that it knows anything of; at least 1.
+    /// The highest complete or partial version; at least 1.
     var head: UInt64
-    /// Versions below the head that it knows nothing of.
+    /// The versions below the head that the peer does not have at all.
     var gaps = IntervalSet()
-    /// Versions that it has in part, ascending.
+    /// The peer's partial versions, ascending.
     var partials: [PartialState] = []
 }
 
 struct PartialState: Hashable, Sendable {
     var version: UInt64
     var lastSequence: UInt64
-    /// The sequence numbers that it lacks.
+    /// The sequence numbers that the peer lacks.
     var missing: IntervalSet
 }
 
-/// The part of a peer's ledger that differs from ours, ascending by actor.
+/// The part of a peer's ledger that differs from this node's, in ascending order of actor.
 struct PeerState: Hashable, Sendable {
     var actors: [ActorState] = []
 
-    /// The versions of an actor that the peer has merged, as far as this state tells.
+    /// The versions of an actor that the peer has merged, according to this state.
     func complete(of actor: ActorID) -> IntervalSet {
         let index = actors.partitioningIndex { $0.actor >= actor }
         guard index < actors.count, actors[index].actor == actor, actors[index].head > 0 else { return IntervalSet() }
@@ -29,33 +29,33 @@ struct PeerState: Hashable, Sendable {
         return versions
     }
 
-    /// Takes a newer state of one actor.
+    /// Replaces or adds the state of one actor.
     mutating func update(_ state: ActorState) {
         let index = actors.partitioningIndex { $0.actor >= state.actor }
         if index < actors.count, actors[index].actor == state.actor { actors[index] = state } else { actors.insert(state, at: index) }
     }
 }
 
-/// What a peer can give us of one actor.
+/// The versions of one actor that a peer has and this node lacks.
 struct ActorNeeds: Hashable, Sendable {
     var actor: ActorID
-    /// Versions of which we have nothing and the peer has all.
+    /// The versions that the peer has completely and this node not at all.
     var versions = IntervalSet()
-    /// Pieces of versions, ascending by version.
+    /// The missing parts of partial versions, in ascending order of version.
     var pieces: [VersionPiece] = []
 
     var isEmpty: Bool { versions.isEmpty && pieces.isEmpty }
 }
 
-/// Sequence numbers of one version.
+/// A set of sequence numbers within one version.
 struct VersionPiece: Hashable, Sendable {
     var version: UInt64
     var sequences: IntervalSet
 }
 
 extension LedgerEntry {
-    /// Gaps and partial versions that a state lists for one actor. Of a history with more holes than that only the newest part
-    /// is told, as if nothing were known below: a peer that lacks the rest learns of it once the holes are fewer.
+    /// The maximum number of gaps and of partial versions in one actor's state. If there are more, only the newest part is sent, as if
+    /// nothing were known below it. A peer learns of the rest once there are fewer holes.
     private static let holesLimit = 4_096
 
     fileprivate func state(of actor: ActorID) -> ActorState {
@@ -73,7 +73,7 @@ extension LedgerEntry {
 }
 
 extension VersionLedger {
-    /// What we know of the actors whose bucket is chosen; the answer to a peer's greeting.
+    /// The state of the actors in the chosen buckets, which is the response to a greeting.
     func state(where isChosen: (_ bucket: Int) -> Bool) -> PeerState {
         var state = PeerState()
         for actor in actors where isChosen(Self.bucket(of: actor)) {
@@ -83,10 +83,10 @@ extension VersionLedger {
         return state
     }
 
-    /// What we know of these actors, which ascend.
+    /// The state of these actors, which must be in ascending order.
     func state(of actors: [ActorID]) -> PeerState { PeerState(actors: actors.compactMap { self[$0]?.state(of: $0) }) }
 
-    /// What the peer has and we have not, ascending by actor. Costs nothing for actors of which we have everything.
+    /// What the peer has and this node lacks, in ascending order of actor. Actors that are complete here cost almost nothing.
     func needs(comparedTo peer: PeerState) -> [ActorNeeds] {
         peer.actors.compactMap { state in
             let needs = needs(comparedTo: state)
@@ -110,7 +110,7 @@ extension VersionLedger {
         }
         for (version, partial) in entry?.partials ?? SortedDictionary() where lacking.contains(version) {
             lacking.remove(version...version)
-            // Nothing missing: the store has all of it and will finish it without our help.
+            // If no chunk is missing, the version is deferred, and the store will merge it without sync.
             if !partial.missing.isEmpty { needs.pieces.append(VersionPiece(version: version, sequences: partial.missing)) }
         }
         needs.pieces.sort { $0.version < $1.version }

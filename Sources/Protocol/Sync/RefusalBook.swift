@@ -1,7 +1,7 @@
-/// The refused versions of one writer, for operators.
+/// A summary of one writer's versions that the store has refused, for operators.
 package struct RefusedWrites: Hashable, Sendable {
     package var versions: UInt64
-    /// A recent refusal that stands for all of them.
+    /// A recent refusal, as an example.
     package var example: RefusedChunk
     package var since: Instant
 
@@ -37,7 +37,7 @@ struct RefusalBook: Sendable {
 
     private struct Entry: Sendable {
         var versions = IntervalSet()
-        /// Those that were refused for another cause than a full waiting room.
+        /// The versions refused for a reason other than the limit on deferred versions.
         var rejected = IntervalSet()
         var holders: [Holder] = []
         var example: RefusedChunk
@@ -50,7 +50,7 @@ struct RefusalBook: Sendable {
     private static let holderLimit = 4
     /// A version whose holders have been down for this long is lost, and no longer counts as a gap.
     private static let holderTimeout = Duration.seconds(30)
-    /// How long a version without room to wait blocks the only known peer. A new node does not know the members that are down.
+    /// How long a version that could not be deferred blocks the only known peer. A new node does not know the members that are down.
     private static let onlyPeerTimeout = Duration.seconds(60)
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(300)
 
@@ -73,7 +73,7 @@ struct RefusalBook: Sendable {
             if chunk.cause != .noRoomToWait || entry.rejected.isEmpty { entry.example = chunk }
             guard !entry.versions.contains(chunk.id.version) else { return }
             Self.add(versions, to: &entry.versions)
-            // The writer holds its own version until it says otherwise.
+            // Assume that the writer holds its own version until its state shows otherwise.
             if let index = entry.holders.firstIndex(where: { $0.peer == actor }) {
                 Self.add(versions, to: &entry.holders[index].versions)
                 entry.holders[index].seenAt = now
@@ -93,7 +93,7 @@ struct RefusalBook: Sendable {
         return true
     }
 
-    /// A peer has told its state of every actor in which it differs from this node.
+    /// Updates the holders from a peer's state, which covers every actor in which it differs from this node.
     mutating func compared(with state: PeerState, of peer: ActorID, now: Instant) {
         for actor in entries.keys {
             guard var entry = entries[actor] else { continue }

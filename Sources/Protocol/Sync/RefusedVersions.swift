@@ -1,8 +1,9 @@
-/// Versions that the store here did not take. Those that lack a table or column here are not asked for until the schema changes. Others
-/// are asked for again after ever longer pauses, whatever else comes meanwhile: nothing about them changes until somebody makes room.
+/// Decides when a version that the store refused is requested again. A version that needs a missing table or column waits until the schema
+/// changes. Any other is retried with exponential backoff, which other progress does not reset, because it stays refused until an operator
+/// removes the cause.
 struct RefusedVersions: Sendable {
     private struct Refusal: Sendable {
-        /// Refused since the last pause ended, and in the time before that.
+        /// The versions refused since the last pause ended, and those refused in the period before.
         var versions = IntervalSet()
         var former = IntervalSet()
         var pause: Duration
@@ -14,15 +15,15 @@ struct RefusedVersions: Sendable {
 
     private static let firstPause = Duration.seconds(1)
     private static let longestPause = Duration.seconds(300)
-    /// Of one actor; the oldest are asked for again sooner.
+    /// The maximum number of ranges per actor. Beyond it, the oldest are retried early.
     private static let rangeLimit = 1_024
     private static let actorLimit = 1_024
 
     private var refusals: [ActorID: Refusal] = [:]
-    /// Versions that do not fit the schema. What lies between two of them may be in here as well, where it is complete.
+    /// The versions that do not fit the schema. Complete versions between two of them may be included too.
     private(set) var unfitting: [ActorID: IntervalSet] = [:]
 
-    /// A version was refused, perhaps again.
+    /// Records that a version was refused, possibly not for the first time.
     mutating func add(_ actor: ActorID, _ version: UInt64, now: Instant) {
         guard refusals[actor] != nil || refusals.count < Self.actorLimit else { return }
         var refusal = refusals[actor] ?? Refusal(pause: Self.firstPause, since: now)
@@ -39,10 +40,10 @@ struct RefusedVersions: Sendable {
         refusals[actor] = refusal
     }
 
-    /// A version was refused because the schema lacks something.
+    /// Records that a version was refused because the schema lacks a table or column.
     ///
-    /// - Parameter entry: what is known of the actor. Where others of its versions are merged all the time, the refused ones are single
-    ///   numbers; they are one range as long as all between them is here.
+    /// - Parameter entry: the actor's ledger entry. If its other versions keep being merged, the refused ones are isolated numbers. They
+    ///   are coalesced into one range when all versions between them are complete.
     mutating func add(unfitting version: UInt64, of actor: ActorID, beside entry: LedgerEntry?) {
         guard unfitting[actor] != nil || unfitting.count < Self.actorLimit else { return }
         var versions = unfitting[actor] ?? IntervalSet()
@@ -57,7 +58,7 @@ struct RefusedVersions: Sendable {
         unfitting[actor] = versions
     }
 
-    /// These versions may be requested at once.
+    /// Allows these versions to be requested immediately.
     mutating func forget(_ versions: IntervalSet, of actor: ActorID) {
         refusals[actor]?.versions.remove(versions)
         unfitting[actor]?.remove(versions)
@@ -65,10 +66,10 @@ struct RefusedVersions: Sendable {
         if unfitting[actor]?.isEmpty == true { unfitting[actor] = nil }
     }
 
-    /// The schema is another one: everything may fit now.
+    /// The schema has changed, so any version may fit now.
     mutating func schemaChanged() { unfitting = [:] }
 
-    /// What is not to be asked for now.
+    /// The versions that must not be requested now.
     func resting(at now: Instant) -> [ActorID: IntervalSet] {
         // unordered: the result has no order either.
         let paused = refusals.isEmpty ? [:] : refusals.filter { now < $0.value.end }.mapValues(\.versions)

@@ -1,9 +1,9 @@
-/// A ledger summed up in a few cells, such that the difference of two sketches names the actors in which the ledgers differ, however many
-/// they have in common: `docs/reference/wire-format.md`, "Sketches".
+/// A fixed-size summary of a ledger. The difference of two sketches reveals the actors in which the ledgers differ, however many actors
+/// they have in common (`docs/reference/wire-format.md`, "Sketches").
 ///
-/// Source: invertible Bloom lookup tables after Goodrich and Mitzenmacher, 2011, and Eppstein et al., 2011. We deviate in the cells: they
-/// hold the sum of digests, and the sum of digests times keys. So a change of the ledger is one addition in each row, and an actor of which
-/// both sides know something counts as one difference, not as two.
+/// Source: invertible Bloom lookup tables (Goodrich and Mitzenmacher, 2011; Eppstein et al., 2011). The cells differ from the papers: they
+/// hold the sum of the digests and the sum of digest times key. A ledger change is then one addition per row, and an actor that both sides
+/// know counts as one difference instead of two.
 struct Sketch: Hashable, Sendable {
     struct Cell: Hashable, Sendable {
         var sum: UInt64 = 0
@@ -20,21 +20,23 @@ struct Sketch: Hashable, Sendable {
     /// An actor is in one cell of each row.
     static let rows = 4
     private static let placeBits = 9
-    /// Cells of a row at most, unless the server asks for more: enough for about 1,500 actors that differ.
+    /// The maximum number of cells per row, unless the server asks for more. It suffices for about 1,500 differing actors.
     static let widthLimit = 1 << placeBits
-    /// One that is asked for is so many times as wide as the one before: all together cost a third more than the last.
+    /// Each sketch that the server asks for is this many times as wide as the previous one, so all of them together cost a third more than
+    /// the last.
     static let widening = 4
-    /// The most that is asked for: enough for about 100,000, and the whole state of a ledger is no longer than what those may cost.
+    /// The maximum width that a server asks for. It suffices for about 100,000 differing actors, at which point sending the whole state
+    /// costs no more.
     static let widenedLimit = 32_768
     private static let widenedPlaceBits = 16
-    /// What one cell more in every row costs on the wire.
+    /// The encoded size of one column, which has one cell in each row.
     static let columnBytes = rows * 12
-    /// Half of a word names the key; the other half shows that there is only one.
+    /// Half of a 48-bit word holds the key. The other half verifies that a cell has only one key.
     private static let keyBits = 24
     private static let wordMask: UInt64 = (1 << 48) - 1
 
     let width: Int
-    /// Row after row.
+    /// In row-major order.
     private(set) var cells: [Cell]
 
     /// - Parameter width: 1 to `widenedLimit`.
@@ -44,13 +46,14 @@ struct Sketch: Hashable, Sendable {
         cells = Array(repeating: Cell(), count: Self.rows * width)
     }
 
-    /// Costs the whole ledger.
+    /// O(ledger).
     init(of ledger: VersionLedger, width: Int) {
         self.init(width: width)
         for actor in ledger.actors { add(ledger.digest(of: actor), key: Self.key(of: actor)) }
     }
 
-    /// The first bits of an actor, which are random: the ledger's own order finds it by them. Actors that share a key are told together.
+    /// The high bits of an actor ID. They are random, and the ledger's sort order can be searched by them. Actors that share a key are sent
+    /// together.
     static func key(of actor: ActorID) -> UInt64 { actor.high >> UInt64(64 - keyBits) }
 
     private func index(of key: UInt64, row: Int) -> Int {
@@ -63,9 +66,9 @@ struct Sketch: Hashable, Sendable {
         for row in 0..<Self.rows { cells[index(of: key, row: row)].add(digest, digest &* key) }
     }
 
-    /// Of a sketch of `widthLimit`: that of the same ledger with fewer cells.
+    /// Derives a narrower sketch of the same ledger. This sketch must have the width `widthLimit`.
     func narrowed(to width: Int) -> Sketch {
-        precondition(self.width == Self.widthLimit, "only a sketch with a cell for each place can be narrowed")
+        precondition(self.width == Self.widthLimit, "only a sketch of the full width can be narrowed")
         var result = Sketch(width: width)
         for (index, cell) in cells.enumerated() {
             let (row, place) = (index >> Self.placeBits, index & (Self.widthLimit - 1))
@@ -76,17 +79,17 @@ struct Sketch: Hashable, Sendable {
 
     // MARK: Differences
 
-    /// Leaves what the two ledgers do not have in common.
+    /// Subtracts another sketch, leaving only the differences between the two ledgers.
     mutating func subtract(_ other: Sketch) {
         precondition(width == other.width, "sketches are compared at one width")
         for (index, cell) in other.cells.enumerated() { cells[index].add(0 &- cell.sum, 0 &- cell.weighted) }
     }
 
-    /// Takes out every key that is alone in a cell, or comes to be so, and returns them in ascending order.
+    /// Repeatedly removes keys that are alone in a cell, and returns them in ascending order.
     mutating func peel() -> [UInt64] {
         var keys: [UInt64] = []
         var unseen = Array(cells.indices)
-        // Each key empties a cell for good, unless the cells were made up: then the same key could come and go for ever.
+        // Each key empties one cell permanently. The limit guards against forged cells, with which a key could reappear forever.
         while keys.count < cells.count, let next = unseen.popLast() {
             guard let key = loneKey(at: next) else { continue }
             keys.append(key)
@@ -97,7 +100,7 @@ struct Sketch: Hashable, Sendable {
         return keys.indices.filter { $0 == 0 || keys[$0 - 1] != keys[$0] }.map { keys[$0] }
     }
 
-    /// The quotient of a cell's sums, if that is a key which belongs there.
+    /// The quotient of a cell's two sums, if it is a key that hashes to that cell.
     private func loneKey(at place: Int) -> UInt64? {
         let cell = cells[place]
         let twos = cell.sum.trailingZeroBitCount
@@ -112,10 +115,10 @@ struct Sketch: Hashable, Sendable {
 
     var isEmpty: Bool { cells.allSatisfy(\.isEmpty) }
 
-    /// False when the key is certainly not among what is left.
+    /// False if the key is certainly not among the undecoded rest.
     func mayHold(_ key: UInt64) -> Bool { (0..<Self.rows).allSatisfy { !cells[index(of: key, row: $0)].isEmpty } }
 
-    /// Of how many among so many keys `mayHold` is expected to be true.
+    /// The expected number of `keys` for which `mayHold` is true.
     func suspects(among keys: Int) -> Int {
         (0..<Self.rows).reduce(keys) { rest, row in rest * cells[(row * width)..<((row + 1) * width)].count { !$0.isEmpty } / width }
     }
@@ -141,18 +144,18 @@ struct Sketch: Hashable, Sendable {
     }
 }
 
-/// Makes sketches of a node's ledger. Of a large one that of `Sketch.widthLimit` is kept up to date, so that a session costs nothing for
-/// the actors that do not write any more.
+/// Produces sketches of the node's ledger. For a large ledger it maintains a full-width sketch incrementally, so that actors that no longer
+/// write cost a session nothing.
 struct Sketcher: Sendable {
-    /// A ledger of no more actors is gone through each time: it is not much larger than the 32 KiB that would be kept.
+    /// A ledger with up to this many actors is sketched from scratch each time. It is not much larger than the 32 KiB sketch would be.
     static let keptAbove = 512
 
     /// Nil until a session needs it.
     private(set) var kept: Sketch?
-    /// The low half of the fingerprint of the ledger that it stands for.
+    /// The low half of the fingerprint of the ledger that `kept` represents.
     private var digest: UInt64 = 0
 
-    /// The digest of an actor has grown by `difference`.
+    /// Records that an actor's digest has changed by `difference`.
     mutating func note(_ difference: UInt64, of actor: ActorID) {
         digest &+= difference
         kept?.add(difference, key: Sketch.key(of: actor))
@@ -166,8 +169,8 @@ struct Sketcher: Sendable {
         return widest.narrowed(to: width)
     }
 
-    /// Costs the whole ledger.
+    /// O(ledger).
     func checkInvariants(_ ledger: VersionLedger) {
-        precondition(kept.map { $0 == Sketch(of: ledger, width: $0.width) } ?? true, "the sketch that is kept is that of the ledger")
+        precondition(kept.map { $0 == Sketch(of: ledger, width: $0.width) } ?? true, "the maintained sketch must match the ledger")
     }
 }

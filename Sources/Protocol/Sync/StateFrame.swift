@@ -1,4 +1,4 @@
-/// The encoding of what a node knows: for each actor its head, the gaps below it and the partial versions.
+/// The wire encoding of a node's state: for each actor its head, the gaps below the head, and the partial versions.
 extension SyncFrame.StateFrame {
     private static let lastFlag: UInt8 = 1
 
@@ -9,11 +9,11 @@ extension SyncFrame.StateFrame {
         state = PeerState()
         state.actors.reserveCapacity(count)
         for _ in 0..<count {
-            // One record for each actor, so that later builds may say more of it.
+            // Each actor has its own record, so that newer releases can add fields.
             let actor = try reader.readActor()
             var record = try reader.readRecord()
             let head = try record.readVarint()
-            guard head > 0 else { throw MalformedInput("an actor of which nothing is known") }
+            guard head > 0 else { throw MalformedInput("an actor state without versions") }
             var entry = ActorState(actor: actor, head: head, gaps: try record.readIntervals())
             guard entry.gaps.max.map({ $0 < head }) ?? true else { throw MalformedInput("a gap that does not lie below the head") }
             let partials = try record.readListCount(of: "partial versions", least: 3)
@@ -55,13 +55,13 @@ extension SyncFrame.StateFrame {
         }
     }
 
-    /// Cuts a state into frames of about `bytes` bytes each; at least one. An actor with very many gaps makes a larger one.
+    /// Splits a state into one or more frames of about `bytes` bytes. An actor with very many gaps makes a larger frame.
     static func frames(of state: PeerState, fingerprint: Fingerprint, bytes: Int) -> [SyncFrame] {
         var frames: [Self] = []
         var current = Self(fingerprint: fingerprint, isLast: false, state: PeerState())
         var size = 0
         for entry in state.actors {
-            // Every range takes 2 to 20 bytes; 8 is what they take in practice.
+            // A range takes 2 to 20 bytes, and about 8 in practice.
             let partialRanges = entry.partials.reduce(0) { $0 + 2 + $1.missing.ranges.count }
             let estimate = 24 + 8 * (entry.gaps.ranges.count + partialRanges)
             if size > 0, size + estimate > bytes {

@@ -1,4 +1,4 @@
-/// The client's side of a session.
+/// The client side of a sync session: it receives the server's state, requests the missing versions, and passes on the chunks.
 extension Sync {
     mutating func clientReceived(
         _ frame: ByteReader, at index: Int, now: Instant, context: NodeContext, into outputs: inout [Output]
@@ -18,7 +18,7 @@ extension Sync {
             (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)):
             outputs.append(.measure(.syncRefused(by: own[index].server.actor)))
             levelPeers.refusedAt = now
-            // A server that names a wild time is not left alone for ever.
+            // Clamp the delay, so that an absurd value does not exclude the server forever.
             let rest = min(max(refusal.retryAfter, .milliseconds(1)), configuration.maximumInterval * 2)
             finish(at: index, restFor: rest, now: now, into: &outputs)
         case (.greeting, .sample(let sample, let actors)):
@@ -37,30 +37,30 @@ extension Sync {
             own[index].chunks += 1
             own[index].bytes += size
             own[index].answeredBytes += size
-            // One chunk may exceed what was asked for, because a server sends at least one.
+            // One chunk may exceed the requested size, because a server always sends at least one.
             guard own[index].answeredBytes <= limits.syncRequestBytes + limits.messageBytes else {
                 throw MalformedInput("more than the \(limits.syncRequestBytes) bytes that were asked for")
             }
             guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
-                throw MalformedInput("chunk \(chunk.id), which was not asked for")
+                throw MalformedInput("chunk \(chunk.id) was not asked for")
             }
             if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && PauseSwitches.thrown(by: chunk.body) == .pause {
-                // The chunk is merged alone, so the store must not hold it against the others of its batch.
+                // Drop the chunk's ties: it is merged alone, so its refusal must not affect the rest of its batch.
                 outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
             } else {
                 catchUp.hold(chunk, from: own[index].id, now: now)
             }
         case (.requesting(let asked, _), .empties(let empties)):
             own[index].answers += 1
-            // Only what was asked for: a peer must not be able to declare the whole future empty.
+            // Accept only requested versions, so that a peer cannot declare all future versions empty.
             for range in empties {
                 for range in asked.restricting(range) { catchUp.hold(range, from: own[index].id, now: now) }
             }
         case (.requesting(let asked, var needs), .end(let remaining, let news)):
-            // A want is cut in two at most: what is left of one version, and the versions after it.
-            guard remaining.count <= 2 * asked.count else { throw MalformedInput("more left over than was asked for") }
+            // A want is split into at most two: the rest of one version, and the versions after it.
+            guard remaining.count <= 2 * asked.count else { throw MalformedInput("the response lists more remaining ranges than were requested") }
             let left = asked.restricting(remaining)
-            guard left.isEmpty || own[index].answers > 0 else { throw MalformedInput("an end without an answer, and more to come") }
+            guard left.isEmpty || own[index].answers > 0 else { throw MalformedInput("the response is empty but lists remaining ranges") }
             needs.putBack(left)
             own[index].landed = asked.leavingOut(left)
             own[index].state = .holding(needs)
@@ -69,7 +69,7 @@ extension Sync {
                 own[index].offer.update(actor)
             }
             if catchUp.isFull {
-                // More than can be kept back: what is here is merged, and so is what comes.
+                // Too much to hold back: merge what is held, and merge further chunks as they arrive.
                 release(now: now, context: context, into: &outputs)
                 catchUp.overflow()
             }
@@ -81,7 +81,7 @@ extension Sync {
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows),
             (.comparing, _),
             (_, .sample), (_, .sketch), (_, .wider), (_, .copy), (.copying, _):
-            throw MalformedInput("a frame that is out of place")
+            throw MalformedInput("unexpected frame")
         }
     }
 
@@ -105,7 +105,7 @@ extension Sync {
         backlog.add(state, of: own[index].server.actor, versions: needs.versions)
         if !refusals.isEmpty { planAroundRefusals(at: index, now: now, context: context) }
         if needs.isEmpty {
-            // Whatever it knows, we know: no need to look again until it knows more.
+            // The server has nothing new, so there is no need to sync with it until its digest changes.
             book.cover(part.fingerprint)
             book.forget(own[index].server.actor)
             own[index].isCostly = bytes > Self.cheapState
@@ -121,8 +121,8 @@ extension Sync {
         own[index].state = .holding(needs)
     }
 
-    /// A longer state that is told in vain is not asked for again at once. That of a node which keeps versions for a schema to come names
-    /// each of them.
+    /// A server that sends a larger state with nothing new is not asked again soon. A node with deferred versions has such a state, because
+    /// it lists each of them.
     private static let cheapState = 8 * 1_024
 
     /// A peer's digest shows that it has no version which is missing here.
@@ -132,12 +132,12 @@ extension Sync {
         if !refusals.isEmpty { refusals.compared(with: PeerState(), of: peer, now: now) }
     }
 
-    /// Something has come that the store has not been given, or not noted as given.
+    /// True if chunks have arrived that are not in the apply queue yet, or not yet recorded as being there.
     @inline(__always) var keepsBack: Bool { !catchUp.isEmpty || !released.isEmpty }
 
-    /// True when a session could ask on, or finish, if the queue before the store has room.
+    /// True if a session could send its next request, or finish, once the apply queue has space.
     ///
-    /// Asked after each event: a call would copy `Sync`.
+    /// It is inlined because it is evaluated after every event, and a call would copy `Sync`.
     @inline(__always) var isHolding: Bool {
         keepsBack
             || own.contains { session in
@@ -145,11 +145,11 @@ extension Sync {
             }
     }
 
-    /// Asks on in every session that waits for it, unless the store has too much to do already.
+    /// Sends the next request in every waiting session, unless the apply queue is too long.
     mutating func askOn(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let intake = context.intake
         for index in own.indices where !own[index].landed.isEmpty {
-            // All of it has been offered to the queue by now, so once the queue has moved on this far it is applied or lost.
+            // All these chunks have been offered to the queue by now, so they are applied or lost once the queue has advanced this far.
             landing.append(Landing(wants: own[index].landed, taken: intake.taken))
             own[index].landed = []
         }
@@ -168,7 +168,7 @@ extension Sync {
             if own[index].isAskedAgain { refused.append(lacking.resting(at: now)) }
             let wants = isOverdue ? [] : needs.take(limit: limit, ledger: context.ledger, reserved: reserved(refused))
             guard !wants.isEmpty else {
-                // That it had something, which is not wanted now, makes the pause to the next session longer too.
+                // A server whose versions must not be requested now also counts towards the backoff between sessions.
                 if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
                 if !isOverdue, askForNews(at: index, now: now, ledger: context.ledger, into: &outputs) { continue }
                 if !isOverdue, needs.isEmpty { isLevel(with: own[index].server.actor) }
@@ -191,7 +191,7 @@ extension Sync {
         releaseIfWhole(now: now, context: context, into: &outputs)
     }
 
-    /// What must not be asked: it is on its way from some server, or waits for the store, or for others, or was refused.
+    /// The versions that must not be requested: those in flight from any server, in the apply queue, held back, or refused.
     private func reserved(_ refused: [[ActorID: IntervalSet]]) -> SyncNeeds.Reserved {
         var held = catchUp.versions
         for versions in landing.map(\.released) + refused where !versions.isEmpty {
@@ -206,8 +206,9 @@ extension Sync {
 
     // MARK: What is whole only together
 
-    /// A session has brought all that its server had at first. What the server has learnt since may have overwritten what it left out: that
-    /// is waited for, and then asked for, a few times at most. False when there is no such thing.
+    /// Called when a session has fetched everything in the server's initial state. Versions that the server has gained since may have
+    /// overwritten cells that it omitted, so the session waits briefly and then requests them, a limited number of times. Returns false if
+    /// there are none.
     private mutating func askForNews(at index: Int, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) -> Bool {
         guard !own[index].news.isEmpty, own[index].newsRounds < Self.newsRounds, !catchUp.isEmpty else { return false }
         var state = PeerState()
@@ -219,7 +220,7 @@ extension Sync {
         let wants = needs.take(limit: limits.syncRequestRanges, ledger: ledger, reserved: reserved)
         guard !wants.isEmpty else { return false }
         needs.putBack(wants)
-        // Nearly all of it is on its way already.
+        // Broadcast is probably about to deliver most of them.
         own[index].notBefore = now + configuration.graceTime
         outputs.append(.schedule(.request(own[index].id), at: own[index].notBefore))
         own[index].state = .holding(needs)
@@ -228,13 +229,13 @@ extension Sync {
 
     private static let newsRounds = 8
 
-    /// Lets go of what is kept back once nothing more is on its way.
+    /// Releases the held chunks once no more are expected.
     private mutating func releaseIfWhole(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         if !own.contains(where: \.isFetching) { catchUp.reset() }
         guard !catchUp.isEmpty else { return }
         let held = now - catchUp.since
         let isExpected = own.contains(where: \.isFetching) || !landing.isEmpty
-        // Whoever has just come waits for the first session, too.
+        // A new node also waits for its first session.
         if isExpected ? held < configuration.sessionLimit : isNewcomer && held < configuration.retryAfter { return }
         release(now: now, context: context, into: &outputs)
     }
@@ -249,29 +250,30 @@ extension Sync {
         outputs.append(.arrivedTogether(whole.chunks, whole.empties))
     }
 
-    /// Keeps back what broadcast has brought while this node is far behind: it would show rows of which the rest is still to come. False
-    /// when the chunk is not for us to keep.
+    /// Holds back a chunk from broadcast while this node is far behind, because it would expose rows whose other cells are still missing.
+    /// Returns false if the chunk is not held.
     mutating func keep(_ chunk: Chunk, ledger: VersionLedger, now: Instant) -> Bool {
         guard !catchUp.isOverflown else { return false }
         let isBehind = own.contains { $0.isFarBehind && $0.isFetching } || (isNewcomer && lacksHistory(of: chunk.id, ledger))
         guard isBehind || !catchUp.isEmpty else { return false }
         let thrown = PauseSwitches.thrown(by: chunk.body)
         if thrown == .pause { snapshotReceiver.tableWasPaused() }
-        // A pause has to hold for what is being caught up with. A resumption stays with whatever is kept back: the mend may be among it.
+        // A pause must apply to the versions being caught up on, so it is never held. A resume stays with the held chunks, because they may
+        // include the fix that preceded it.
         guard thrown == .resumption || isBehind && thrown == nil, !catchUp.isFull else { return false }
         catchUp.hold(chunk, from: nil, now: now)
         return true
     }
 
-    /// Others have had many versions of its actor before it.
+    /// True if many earlier versions of the chunk's actor are missing.
     private func lacksHistory(of id: ChunkID, _ ledger: VersionLedger) -> Bool {
         id.version > configuration.rangeVersions + (ledger[id.actor]?.contiguous ?? 0)
     }
 
-    /// The store could not write: what is on its way would only meet the same fate.
+    /// Resets the client sessions after a store failure, because the chunks in flight would fail too.
     mutating func storeFailed(now: Instant, into outputs: inout [Output]) {
         for session in own where session.isActive { reset(session.id, now: now, into: &outputs) }
-        // Whatever it was found to have together with others may have been lost just now.
+        // The failed batch may have held versions that were counted as received.
         levelPeers.forget()
     }
 

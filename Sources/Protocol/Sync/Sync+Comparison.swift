@@ -1,18 +1,18 @@
-/// The beginning of a session, in which the server finds out which actors the client has to be told of.
+/// The first phase of a sync session, in which the server finds out which actors' states the client needs.
 ///
-/// It is always the server that compares, and it compares what has just come with its ledger of that moment. So its state means the same
-/// however it came about, and whatever was written meanwhile: of every actor that it leaves out, the client had the same. Samples only
-/// choose the way and the size.
+/// The server always does the comparing, and compares the client's latest message with its current ledger. Its state therefore always has
+/// the same meaning, whatever was written in the meantime: for every omitted actor, the client had the same versions. Samples only choose
+/// the method and the size.
 extension Sync {
-    /// What an actor without gaps takes in a state, about.
+    /// The approximate encoded size of the state of an actor without gaps.
     private static let stateBytes = 21
-    /// A server asks for another sketch rather than tell more actors than this in vain.
+    /// A server asks for another sketch rather than send more unnecessary actor states than this.
     private static let suspectsLimit = 256
 
-    /// Bytes that finding so many actors may cost, beside the greeting and an envelope.
+    /// The byte budget for finding this many differing actors, not counting the greeting and an envelope.
     private static func allowance(actors: Int) -> Int { 160 * max(actors, 1) + 448 }
 
-    /// Changes the node's ledger, and what sync keeps beside it.
+    /// Applies a change to the node's ledger and to the state that sync derives from it.
     mutating func apply(_ change: LedgerChange, to ledger: inout VersionLedger) {
         let before = ledger.fingerprint.low
         guard ledger.apply(change) else { return }
@@ -31,7 +31,7 @@ extension Sync {
         let ledger = context.ledger
         var greeting = SyncFrame.Greeting(actor: actor, fingerprint: ledger.fingerprint, buckets: [ledger.fingerprint.low])
         let bits = ledger.suitableBucketBits
-        // Two buckets take less room than a sample.
+        // Two bucket digests are smaller than a sample.
         if bits > 1, configuration.comparison == .sketches, context.features(of: server).contains(.sketches) {
             greeting.sample = .coarse(of: ledger)
         } else {
@@ -40,9 +40,9 @@ extension Sync {
         return greeting
     }
 
-    /// Answers the server's sample with a sketch, or with a greeting where that is cheaper.
+    /// Answers the server's sample with a sketch, or with bucket digests if those are cheaper.
     ///
-    /// - Parameter failed: the width of a sketch that was not enough; 0 when this is the first.
+    /// - Parameter failed: the width of a previous sketch that could not be decoded; 0 if this is the first.
     mutating func answer(
         _ sample: BucketSample, actors: Int, failed: Int, at index: Int, ledger: VersionLedger, into outputs: inout [Output]
     ) {
@@ -54,7 +54,7 @@ extension Sync {
         if failed < width, width * Sketch.columnBytes < (actors - likely) * Self.stateBytes {
             SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
         } else {
-            // Buckets are worth their bytes while some of them are equal.
+            // Bucket digests are worthwhile only if some buckets are equal.
             let buckets = ledger.bucketDigests(bits: likely < actors / 4 ? ledger.suitableBucketBits : 0)
             SyncFrame.greeting(.init(actor: actor, fingerprint: ledger.fingerprint, buckets: buckets)).write(to: &writer)
         }
@@ -64,23 +64,24 @@ extension Sync {
 
     static func canWiden(_ width: Int) -> Bool { (Sketch.widthLimit..<Sketch.widenedLimit).contains(width) }
 
-    /// Samples cannot count so many actors. That a sketch has failed shows that enough of them differ to pay for the next.
+    /// Sends a wider sketch. A sample cannot count this many differences, but the failure of the last sketch shows that there are enough to
+    /// justify the next.
     mutating func widen(from failed: Int, at index: Int, ledger: VersionLedger, into outputs: inout [Output]) {
         let width = failed * Sketch.widening
         var writer = ByteWriter()
         SyncFrame.sketch(sketcher.sketch(of: ledger, width: width), canWiden: Self.canWiden(width)).write(to: &writer)
         own[index].state = .comparing(width: width, isLast: true)
-        // Nothing is heard while it travels.
+        // Extend the idle timeout, because nothing arrives while the large sketch is in transit.
         own[index].heardAt = own[index].heardAt + configuration.sessionTimeout * (failed / Sketch.widthLimit)
         write(writer, to: own[index].id, into: &outputs)
     }
 
-    /// A third of a column for each actor is the least that decodes. What a sketch leaves open is paid with the states of actors that are
-    /// equal, so the margin grows with their share.
+    /// Decoding needs at least a third of a column per differing actor. Undecoded cells cost the states of actors that are in fact equal,
+    /// so the margin grows with their share.
     private static func width(least: Int, likely: Int, among actors: Int) -> Int {
         let doublings = min(Int.bitWidth - (actors / likely / 2).leadingZeroBitCount, 10)
         let wanted = likely * (32 + 4 * doublings) / 100 + 2 + max(doublings - 3, 0)
-        // The sample, the heads of the frames and the states need the rest.
+        // The sample, the frame headers and the states need the rest of the budget.
         return min(wanted, (allowance(actors: least) - 168 - 32 * least) / Sketch.columnBytes)
     }
 
@@ -106,7 +107,7 @@ extension Sync {
         tell(state, behind: writer, at: index, ledger: ledger, into: &outputs)
     }
 
-    /// True when the state of all actors is within what the difference may cost, and about as short as a sketch with its round trip.
+    /// True if the state of all actors fits the budget for the difference, and is about as cheap as a sketch with its extra round trip.
     private static func isToldAtOnce(_ ledger: VersionLedger, _ sample: BucketSample) -> Bool {
         let (least, likely) = sample.differing(from: ledger)
         let bytes = min(allowance(actors: least), 512 + 2 * stateBytes * (likely ?? 128))
@@ -145,7 +146,7 @@ extension Sync {
             served[index].state = .comparing(isLast: true, width: sketch.width * Sketch.widening)
             return write(writer, to: served[index].id, into: &outputs)
         } else {
-            // What is left still tells of most actors that they are not in it.
+            // The undecoded rest still rules out most actors.
             let found = Set(keys)
             actors = all.filter { rest.mayHold(Sketch.key(of: $0)) || found.contains(Sketch.key(of: $0)) }
         }
@@ -153,7 +154,8 @@ extension Sync {
         tell(ledger.state(of: actors), behind: ByteWriter(), at: index, ledger: ledger, into: &outputs)
     }
 
-    /// Whether a wider sketch costs less than the states of all that `rest` leaves open. Three actors a column differ, or it had decoded.
+    /// Whether a wider sketch is cheaper than the states of all actors that `rest` does not rule out. At least three actors per column
+    /// differ, or the sketch would have decoded.
     private func isWorthWidening(_ rest: Sketch, among actors: Int) -> Bool {
         let bytes = rest.width * Sketch.widening * Sketch.columnBytes
         return Self.canWiden(rest.width) && bytes + 16 <= limits.messageBytes

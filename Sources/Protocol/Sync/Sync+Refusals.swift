@@ -1,4 +1,4 @@
-/// What sync does about versions that the store refuses.
+/// How sync handles versions that the store refuses.
 extension Sync {
     /// The store refused chunks of a batch. The ledger already has what the store did commit.
     mutating func storeRefused(_ chunks: [RefusedChunk], of batch: Intake.Batch, now: Instant, ledger: VersionLedger) {
@@ -31,7 +31,7 @@ extension Sync {
         }
     }
 
-    /// The server of a session has told its state: decides what the session does about refused and withheld versions.
+    /// Once a server has sent its state, decides how the session treats refused and withheld versions.
     mutating func planAroundRefusals(at index: Int, now: Instant, context: NodeContext) {
         refusals.prune(context.ledger)
         refusals.compared(with: own[index].offer, of: own[index].server.actor, now: now)
@@ -63,7 +63,7 @@ extension Sync {
                 missing.insert(context.ledger.lacking(versions.intersection(offer.complete(of: actor)), of: actor), of: actor)
             }
         }
-        // The store judges the versions that are in the group.
+        // The store itself checks the versions that are in the group.
         for chunk in group.chunks { missing.remove(chunk.id.versions, of: chunk.id.actor) }
         for empty in group.empties { missing.remove(empty.versions, of: empty.actor) }
         guard group.isWhole(without: missing) else {
@@ -77,7 +77,8 @@ extension Sync {
         if !doubtful.isEmpty { outputs.append(.arrivedTogether(doubtful, [])) }
     }
 
-    /// Once a round: a refused version that no member holds any more is not a gap, and is requested at once if it turns up again.
+    /// Called in every round. A refused version that no member holds any more stops counting as a gap, and is requested immediately if it
+    /// reappears.
     mutating func expireRefusals(now: Instant, context: NodeContext) {
         refusals.prune(context.ledger)
         for (actor, versions) in refusals.expire(among: context.members, now: now) {

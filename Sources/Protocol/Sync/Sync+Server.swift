@@ -1,8 +1,8 @@
-/// The server's side of a session.
+/// The server side of a sync session: it reads the requested versions from the store and sends them.
 extension Sync {
-    /// Bytes that are collected before they are written to the session.
+    /// Frames are buffered up to this size before they are written to the session.
     static let writeBytes = 256 * 1_024
-    /// More than a frame has beside the body of its chunk.
+    /// An upper bound on the size of a chunk frame without the chunk's body.
     private static let chunkOverhead = 128
 
     mutating func opened(_ id: SessionID, from client: Address, now: Instant, into outputs: inout [Output]) {
@@ -16,7 +16,7 @@ extension Sync {
         outputs.append(.schedule(.session(id), at: now + configuration.sessionTimeout))
     }
 
-    /// Says why and finishes our side. The client finishes its own side then; we need not remember it.
+    /// Sends the reason and closes this direction. The client then closes its own, so the session need not be tracked.
     private func refuse(_ id: SessionID, _ reason: SyncFrame.Refusal.Reason, needsEnvelope: Bool, into outputs: inout [Output]) {
         var writer = needsEnvelope ? envelope.writer() : ByteWriter()
         SyncFrame.refusal(.init(reason: reason, retryAfter: configuration.retryAfter)).write(to: &writer)
@@ -34,12 +34,12 @@ extension Sync {
         switch (served[index].state, content) {
         case (.opened, .greeting(let greeting)):
             answer(greeting, isFirst: true, at: index, ledger: context.ledger, into: &outputs)
-            // The client told us its digest: it may have something for us, too.
+            // The client's digest may show that it has versions for this node too.
             if greeting.actor != actor { heard(greeting.fingerprint, from: greeting.actor, now: now, into: &outputs) }
         case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, ledger: context.ledger, into: &outputs)
         case (.comparing(let isLast, let width), .sketch(let sketch, let canWiden)):
             guard width.map({ sketch.width == $0 }) ?? (sketch.width <= Sketch.widthLimit) else {
-                throw MalformedInput("a sketch of \(sketch.width) columns, which were not asked for")
+                throw MalformedInput("a sketch with the unexpected width \(sketch.width)")
             }
             answer(sketch, isLast: isLast, canWiden: canWiden, at: index, ledger: context.ledger, into: &outputs)
         case (.idle, .examine(let question)):
@@ -56,15 +56,15 @@ extension Sync {
         case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request),
             (.reading, .examine),
             (.examining, .examine), (.estimatingSnapshot, .examine), (.sendingSnapshot, .examine):
-            throw MalformedInput("a request before the last one was answered")
+            throw MalformedInput("a request arrived before the previous one was answered")
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
             (_, .wider), (.estimatingSnapshot, .greeting), (.sendingSnapshot, .greeting), (.opened, .examine), (.comparing, .examine):
-            throw MalformedInput("a frame that is out of place")
+            throw MalformedInput("unexpected frame")
         }
     }
 
-    /// The part of a want that we can know anything of; nil when there is none.
+    /// Clips a want to the versions that this node can know about; nil if nothing is left.
     private func sensible(_ want: ReadRequest.Want, ledger: VersionLedger) -> ReadRequest.Want? {
         let head = ledger.head(of: want.actor)
         guard want.versions.lowerBound <= head else { return nil }
@@ -74,7 +74,7 @@ extension Sync {
         }
     }
 
-    /// What became known here since the client was told last: what was left out of an answer may have been overwritten by it.
+    /// The states that have changed since the client last got them. The new versions may have overwritten cells that a response omitted.
     private mutating func news(at index: Int, _ ledger: VersionLedger) -> SyncFrame.StateFrame? {
         let state = ledger.state(of: served[index].untold)
         served[index].untold = []
@@ -92,20 +92,21 @@ extension Sync {
         write(writer, to: served[index].id, into: &outputs)
     }
 
-    /// Sends what the store read. A session that is gone by now needs nothing.
+    /// Sends what the store has read, unless the session has ended in the meantime.
     mutating func read(_ result: StoreReply, for id: SessionID, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
         guard let index = served.firstIndex(where: { $0.id == id }) else { return }
         guard case .reading(let overflow) = served[index].state else {
-            preconditionFailure("a served session reads when the store answers")
+            preconditionFailure("a served session must be reading when the store responds")
         }
-        // The client waited for us, not we for it.
+        // Restart the idle timeout, because the client was waiting for this node.
         served[index].heardAt = now
         switch result {
         case .read(let chunks, let empties, let remaining):
             served[index].state = .idle
             var writer = ByteWriter()
             for chunk in chunks {
-                // No peer takes such a frame: it would end the session, and hold up what comes behind. The peer keeps a gap.
+                // A peer would reject so large a frame and reset the session, which would block the chunks after it. Skip it; the peer
+                // keeps a gap.
                 guard chunk.body.count <= limits.messageBytes - Self.chunkOverhead else {
                     outputs.append(.measure(.dropped(.messageBytes)))
                     continue
@@ -123,7 +124,7 @@ extension Sync {
             served.remove(at: index)
             refuse(id, .storeFailed, needsEnvelope: false, into: &outputs)
         case .applied, .savedMembers, .audit, .snapshot, .unsupported:
-            preconditionFailure("the store answers a read with what it read, or with a failure")
+            preconditionFailure("the store must answer a read with data or a failure")
         }
     }
 }

@@ -1,33 +1,32 @@
-/// Compares what nodes know and fetches what this node lacks, whatever the reason: a lost message, a store that failed, a
-/// partition, a long absence.
+/// The anti-entropy state machine. It compares ledgers with peers and fetches the versions that this node lacks, whatever the cause: a lost
+/// message, a store failure, a partition or a long absence.
 ///
-/// Digests that ride on probes tell which peers may have something (`DigestBook`). With one of those at a time a session is
-/// opened: the two find the actors in which they differ (`Sketch`, or digests of buckets of actors), the server tells its state of
-/// those, the client asks for what it lacks in bounded requests, newest first (`SyncNeeds`), and hands what comes to
-/// the queue before the store like any other chunk. A session that breaks loses nothing: what was applied is known, what was
-/// not will be asked for again.
+/// The digests piggybacked on probes show which peers may have something new (`DigestTracker`). The node opens a session with one such peer
+/// at a time. The two find the actors in which they differ, with a `Sketch` or with bucket digests, and the server sends its state for
+/// those actors. The client requests the missing versions in bounded requests, newest first (`SyncNeeds`), and puts the chunks into the
+/// apply queue. A broken session loses nothing: applied versions are in the ledger, and the rest is requested again.
 ///
-/// Source: anti-entropy after Demers et al., 1987; heads and gaps as in Corrosion; sketches and buckets instead of a full vector
-/// are our deviation, because the cost should follow what differs.
+/// Source: anti-entropy as in Demers et al., 1987, with heads and gaps as in Corrosion. Sketches and buckets replace a full version vector,
+/// so that the cost depends on the size of the difference.
 public struct Sync {
-    /// The deadlines of sync.
+    /// Sync's timers.
     public enum Timer: Hashable, Sendable {
         /// The next round is due.
         case period
-        /// It is time to see whether a session still makes progress.
+        /// Check whether a session has been idle for too long.
         case session(SessionID)
-        /// A session has waited long enough before its first request.
+        /// A session's delay before its next request has passed.
         case request(SessionID)
     }
 
-    /// What happens often and needs no context is told by a call: `heard`, `memberUp`, `ledgerChanged`.
+    /// Frequent inputs that need no context are direct calls instead: `heard`, `memberUp` and `ledgerChanged`.
     enum Event {
         case started
-        /// The store could not write what it was given.
+        /// The store failed to write a batch.
         case storeFailed
-        /// The store may take what did not fit its schema.
+        /// The store may now accept versions that did not fit its schema.
         case schemaChanged
-        /// The queue before the store has been told of everything so far, and may have room.
+        /// All chunks so far have been offered to the apply queue, which may have space.
         case intakeChanged
         case sessionOpened(SessionID, from: Address)
         case sessionReceived(SessionID, bytes: [UInt8])
@@ -41,7 +40,7 @@ public struct Sync {
         indirect case examined(AuditResult?, for: SessionID)
         /// Our store answered `Output.copy`.
         indirect case copyAnswered(CopyResult, CopyPurpose)
-        /// Compare all rows with those of peers, now.
+        /// Start an audit pass now.
         case auditWanted
         case deadlinePassed(Timer)
     }
@@ -57,19 +56,19 @@ public struct Sync {
         indirect case examine(AuditQuestion, for: SessionID)
         indirect case copy(CopyTask, CopyPurpose)
         indirect case copyNews(CopyNews)
-        /// For the queue before the store.
+        /// A chunk for the apply queue.
         case arrived(Chunk)
-        /// The same, for one transaction.
+        /// Chunks and empty versions for the apply queue that must be merged in one transaction.
         case arrivedTogether([Chunk], [EmptyVersions])
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
     }
 
-    /// Versions that were received and wait for the store, until it has answered for so many chunks.
+    /// Received versions that are in the apply queue until the store has processed `taken` chunks in total.
     struct Landing: Sendable {
         var wants: [ReadRequest.Want]
-        /// What was kept back until it was whole.
+        /// The versions that `CatchUp` had held back.
         var released: [ActorID: IntervalSet] = [:]
         var taken: UInt64
     }
@@ -78,7 +77,7 @@ public struct Sync {
     let envelope: Envelope
     let configuration: SyncConfiguration
     let limits: Limits
-    /// This node gives and takes copies of the database.
+    /// True if this node sends and receives snapshots.
     let usesSnapshots: Bool
     var snapshotReceiver: SnapshotReceiver
     var snapshotSender: SnapshotSender
@@ -96,24 +95,24 @@ public struct Sync {
     var backlog = Backlog()
     var lacking = LackingPeers()
     var audit: Audit
-    /// What was let go of since the queue was last asked how far it is.
+    /// The versions that `CatchUp` has released since the apply queue's position was last read.
     var released: [ActorID: IntervalSet] = [:]
-    /// Nothing was known at the start, and no peer has told yet what there is.
+    /// The node started with an empty ledger and has not caught up with any peer yet.
     var isNewcomer: Bool
     var levelPeers: LevelPeers
     var nextNumber: UInt64 = 0
     var round: Round
-    /// Peers that are left alone for a while: they were full, or a session with them broke.
+    /// Peers with which no session is opened for a while, because they were busy or a session broke.
     private var restUntil: [(peer: ActorID, until: Instant)] = []
 
-    /// When sessions are opened.
+    /// The schedule for opening sessions.
     struct Round: Sendable {
-        /// The next round; earlier timers are stale.
+        /// The time of the next round. Earlier timers are stale.
         var next: Instant?
-        /// The last session that was opened, and what we knew then.
+        /// When the last session was opened, and the ledger's fingerprint at that time.
         var lastOpened: Instant?
         var lastFingerprint: Fingerprint?
-        /// True when a session since then had something to ask for.
+        /// True if a session has found something to request since then.
         var hasAsked = false
         var pause: Duration
         /// A member that came up and whose digest is not known yet.
@@ -184,29 +183,29 @@ public struct Sync {
     }
 
     func checkInvariants() {
-        precondition(own.count <= limits.ownSessions, "own sessions are within their bound")
-        precondition(served.count <= limits.servedSessions, "served sessions are within their bound")
-        precondition(book.differences.count <= DigestBook.differencesLimit, "remembered differences are within their bound")
+        precondition(own.count <= limits.ownSessions, "the number of client sessions exceeds its limit")
+        precondition(served.count <= limits.servedSessions, "the number of served sessions exceeds its limit")
+        precondition(book.differences.count <= DigestBook.differencesLimit, "the number of differing peers exceeds its limit")
         catchUp.checkInvariants()
         audit.checkInvariants()
-        if let id = snapshotReceiver.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a copy comes by a session") }
+        if let id = snapshotReceiver.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a snapshot transfer must have an open session") }
         for (index, session) in own.enumerated() {
             for other in own[(index + 1)...] {
-                precondition(session.asked.restricting(other.asked).isEmpty, "no version is asked from two servers at once")
+                precondition(session.asked.restricting(other.asked).isEmpty, "a version must not be requested from two servers at once")
             }
         }
     }
 
     // MARK: Rounds
 
-    /// No round before this: the pause after the last session.
+    /// The end of the pause after the last session.
     var earliestRound: Instant { round.lastOpened.map { $0 + round.pause } ?? Instant.zero }
 
     mutating func jittered(_ duration: Duration) -> Duration {
         duration + random.duration(in: .zero...(duration * max(0, configuration.jitterPercent) / 100))
     }
 
-    /// Brings the next round forward to `instant`; a later one is not wanted.
+    /// True if `instant` is before the next planned round.
     func isSooner(_ instant: Instant) -> Bool { round.next.map { instant < $0 } ?? true }
 
     mutating func plan(at instant: Instant, into outputs: inout [Output]) {
@@ -215,22 +214,23 @@ public struct Sync {
         outputs.append(.schedule(.period, at: instant))
     }
 
-    /// A member that comes up may have what nobody else has. If all of a large cluster asked it, it would have to refuse nearly all, and a
-    /// slow one would be declared down under them, each time that it comes back. So a few ask, and the others hear of it by digests.
+    /// A member that comes up may have versions that no other node has. If a whole large cluster synced with it, it would have to refuse
+    /// nearly all sessions, and a slow member would be declared down under the load each time it returned. So only a few nodes sync with
+    /// it, and the others notice through digests.
     mutating func memberUp(_ peer: ActorID, among members: Int, now: Instant, into outputs: inout [Output]) {
         if members <= Membership.smallCluster || random.below(members) < Self.visitors { visit(peer, now: now, into: &outputs) }
     }
 
-    /// About so many members of a large cluster open a session with one that has come up.
+    /// About this many members of a large cluster open a session with a member that has come up.
     static let visitors = 8
 
-    /// The next round goes to `peer`, unless another is known to have something.
+    /// Makes `peer` the server of the next round, unless another peer is known to have something new.
     mutating func visit(_ peer: ActorID, now: Instant, into outputs: inout [Output]) {
         round.newcomer = peer
         plan(at: max(now + settleTime, earliestRound), into: &outputs)
     }
 
-    /// A peer has nothing that this node lacks.
+    /// Records that a peer has nothing that this node lacks.
     mutating func isLevel(with peer: ActorID) {
         isNewcomer = false
         levelPeers.add(peer)
@@ -241,11 +241,11 @@ public struct Sync {
         if book.covers(digest) { hasNothingNew(peer, now: now) }
         guard let difference = book.heard(digest, from: peer, now: now) else { return }
         let due = max(difference.since + configuration.settleTime, earliestRound, now)
-        // The jitter is only drawn when it counts: a round that is due anyway stays where it is.
+        // Draw the jitter only if it is needed. A round that is already due earlier stays where it is.
         if isSooner(due) { plan(at: due + random.duration(in: .zero...(configuration.settleTime / 4)), into: &outputs) }
     }
 
-    /// Something new is on disk, so the pauses that fruitless sessions made long are over.
+    /// New versions were stored, which ends the backoff after fruitless sessions.
     mutating func ledgerChanged(to digest: Fingerprint, now: Instant, into outputs: inout [Output]) {
         book.cover(digest)
         guard round.pause > configuration.minimumInterval else { return }
@@ -264,8 +264,8 @@ public struct Sync {
         if own.count < limits.ownSessions, now >= earliestRound, !snapshotReceiver.excludesVersions, !chaos.point(.roundSkipped),
             let server = chooseServer(now: now, members: context.members)
         {
-            // A session that asked and changed nothing is repeated after ever longer pauses, or a peer with something that our
-            // store refuses would be asked for it every second.
+            // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
+            // would be asked for it every second.
             let isFruitless =
                 round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !lacking.isSearching(at: now)
             round.hasAsked = false
@@ -279,15 +279,15 @@ public struct Sync {
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
 
-    /// A peer that has had something else than we for a while; else a member that just came up; else, if no session was
-    /// opened for long, anybody: digests are heard by chance, and a small cluster should not depend on it.
+    /// Prefers a peer whose digest has differed for a while, then a member that has just come up. If no session has been opened for long,
+    /// it picks any member, because digests arrive by chance and a small cluster should not depend on that.
     private mutating func chooseServer(now: Instant, members: MemberTable) -> MemberRecord? {
         func isAvailable(_ peer: ActorID) -> Bool {
             peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
         }
         if let sender = snapshotReceiver.sought, isAvailable(sender), let member = members.member(sender) { return member }
         let ripe = book.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
-        // Whoever was heard from lately is there: of the others most may be gone, when many are.
+        // A peer that was heard from recently is alive. After a large outage most of the others may not be.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
         if lacking.isSearching(at: now), let next = lacking.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {
             return random.element(of: next).flatMap(members.member)
@@ -317,18 +317,18 @@ public struct Sync {
         outputs.append(.schedule(.session(id), at: now + patience(with: id)))
     }
 
-    /// A peer that told its digest within this time is there.
+    /// A peer that reported its digest within this time is considered reachable.
     private static let freshness = Duration.seconds(3)
-    /// A server that does not answer the greeting for so long is not there.
+    /// A server that does not respond to the greeting within this time is considered unreachable.
     private static let greetingTimeout = Duration.seconds(4)
 
-    /// How long a session may bring nothing.
+    /// A session's idle timeout.
     func patience(with id: SessionID) -> Duration {
         if case .greeting? = own.first(where: { $0.id == id })?.state { return min(Self.greetingTimeout, configuration.sessionTimeout) }
         return configuration.sessionTimeout
     }
 
-    /// Leaves a peer alone for a while.
+    /// Opens no session with `peer` until `instant`.
     mutating func rest(_ peer: ActorID, until instant: Instant) {
         restUntil.removeAll { $0.peer == peer }
         restUntil.append((peer, instant))

@@ -1,4 +1,4 @@
-/// What the two sides of a session say to each other; `docs/reference/wire-format.md`, "Sync".
+/// A frame of a sync session (`docs/reference/wire-format.md`, "Sync"). Each case's comment names the side that sends it.
 enum SyncFrame {
     enum Kind: UInt8 {
         case greeting = 1
@@ -16,35 +16,35 @@ enum SyncFrame {
         case wider = 13
     }
 
-    /// Client: who asks, and the digest of what it knows.
+    /// Client: its actor ID and the digest of its ledger.
     case greeting(Greeting)
-    /// Server: we know the same.
+    /// Server: the two ledgers are equal.
     case equal
-    /// Server: not now.
+    /// Server: retry later.
     case refusal(Refusal)
-    /// Server: a part of what it knows.
+    /// Server: part of its state.
     case state(StateFrame)
-    /// Client: send these.
+    /// Client: requests versions.
     case request(ReadRequest)
     /// Client: send your rows in these key ranges, for an audit. On the wire this is a request for no versions, followed by the question.
     case examine(AuditQuestion)
-    /// Server: a chunk that was asked for.
+    /// Server: a requested chunk.
     case chunk(Chunk)
-    /// Server: of these, which were asked for, nothing is left.
+    /// Server: these requested versions have no cells left.
     case empties([EmptyVersions])
-    /// Server: this is all for this request, but for what is listed. When something that was overwritten was left out of the answer, `news`
-    /// is what the server has come to know since it told its state, or since the last such answer.
+    /// Server: the end of a response; `remaining` did not fit. If the response omitted overwritten cells, `updates` has the states that
+    /// have changed since the server last sent them.
     case end(remaining: [ReadRequest.Want], news: StateFrame? = nil)
 
-    /// Server: its rows, where they differ from what an audit has found at the client. The end of the answer follows.
+    /// Server: its rows for an audit question. An `end` frame follows.
     case rows(AuditAnswer)
-    /// Server: we know of so many actors, and too much to tell it all; send a sketch.
+    /// Server: its ledger has this many actors, too many to send them all, so the client should send a sketch.
     case sample(BucketSample, actors: Int)
-    /// Client: what it knows, in as many cells as the sample made it think necessary; and whether it may be asked for a wider one.
+    /// Client: a sketch of its ledger, sized according to the sample, and whether the server may ask for a wider one.
     case sketch(Sketch, canWiden: Bool = false)
-    /// Server: that sketch was too narrow by far; send one that is `Sketch.widening` times as wide.
+    /// Server: the sketch was far too narrow; send one that is `Sketch.widening` times as wide.
     case wider
-    /// Either side: about a copy of the database.
+    /// Either side: part of a snapshot transfer.
     case copy(CopyFrame)
 
     struct Greeting: Hashable, Sendable {
@@ -52,7 +52,7 @@ enum SyncFrame {
         var fingerprint: Fingerprint
         /// Digests of `1 << n` buckets of actors, n from 0 to 8.
         var buckets: [UInt64]
-        /// A coarse one, from a client that would send a sketch.
+        /// A coarse sample, from a client that supports sketches.
         var sample: BucketSample?
     }
 
@@ -61,29 +61,29 @@ enum SyncFrame {
             case busy = 1
             case storeFailed = 2
         }
-        /// Nil for a reason of a later build.
+        /// Nil for a reason from a newer release.
         var reason: Reason?
         var retryAfter: Duration
     }
 
     struct StateFrame: Hashable, Sendable {
-        /// Of the server's whole ledger.
+        /// The fingerprint of the server's whole ledger.
         var fingerprint: Fingerprint
         /// No further state frame follows.
         var isLast: Bool
         var state: PeerState
     }
 
-    /// Stands before what an audit asks, behind the wanted versions of a request, of which there are none then.
+    /// Precedes an audit question, which follows the empty list of wants in a request.
     private static let auditMark: UInt8 = 0xA7
-    /// Stands before the sample in a greeting.
+    /// Precedes the sample in a greeting.
     fileprivate static let sampleMark: UInt8 = 0x5C
-    /// Stands behind a sketch whose sender may be asked for a wider one.
+    /// Follows a sketch whose sender can provide a wider one.
     private static let widenMark: UInt8 = 0x57
-    /// Stands before the news in the last frame of an answer.
+    /// Precedes the updates in an `end` frame.
     private static let newsMark: UInt8 = 1
 
-    /// Reads a frame; nil for a kind of a later build, which is skipped.
+    /// Reads a frame. Returns nil for a kind from a newer release, which is skipped.
     static func read(from frame: ByteReader) throws(MalformedInput) -> SyncFrame? {
         var reader = frame
         switch Kind(rawValue: try reader.readByte()) {

@@ -1,20 +1,20 @@
-/// What is left to ask of one server, and the order in which it is asked.
+/// The versions that remain to be requested from one server, and their order.
 ///
-/// Newest first within an actor, because the newest versions are what readers want and what overwrites the older ones; in
-/// blocks, one actor after the other, so that an actor with a long history does not hold up the rest. Nothing is asked twice
-/// in a session: what a server does not have after all, or what the store refuses, is left to a later session.
+/// Within an actor the newest come first, because readers want those and they overwrite the older ones. Actors take turns in blocks, so
+/// that a long history does not delay the others. Nothing is requested twice in a session: a version that the server turns out not to have,
+/// or that the store refuses, is left to a later session.
 struct SyncNeeds: Sendable {
-    /// Versions that no further request may name: asked from another server, or received and not yet applied.
+    /// Versions that must not be requested: they are in flight from another server, or received and not yet applied.
     struct Reserved: Sendable {
         var wants: [ReadRequest.Want] = []
-        /// Versions that are here and wait for others (`CatchUp`).
+        /// Versions that are held back by `CatchUp`.
         var held: [ActorID: IntervalSet] = [:]
     }
 
     private var actors: [ActorNeeds]
-    /// Whose turn it is.
+    /// The index of the actor whose turn it is.
     private var turn = 0
-    /// Wants that were cut off, by the bound of a request or by the server's byte limit: first in line.
+    /// Wants that did not fit a request or its response. They are requested first.
     private var putBack: [ReadRequest.Want] = []
     private let blockVersions: UInt64
 
@@ -25,7 +25,7 @@ struct SyncNeeds: Sendable {
 
     var isEmpty: Bool { actors.isEmpty && putBack.isEmpty }
 
-    /// How many versions there are to ask for, whole or in part; saturates.
+    /// The number of versions left to request, completely or in part. Saturates.
     var versions: UInt64 {
         actors.reduce(0) { sum, actor in
             let (total, overflow) = sum.addingReportingOverflow(actor.versions.count)
@@ -33,7 +33,7 @@ struct SyncNeeds: Sendable {
         }
     }
 
-    /// All that is left, as far as so many wants go.
+    /// Everything that is left, in at most `limit` wants.
     func all(limit: Int) -> [ReadRequest.Want] {
         var wants = putBack
         for needs in actors where wants.count < limit {
@@ -43,10 +43,11 @@ struct SyncNeeds: Sendable {
         return Array(wants.prefix(limit))
     }
 
-    /// What of `wants` a server had to leave over is asked first next time.
+    /// Puts wants that the server did not finish at the front of the queue.
     mutating func putBack(_ wants: [ReadRequest.Want]) { putBack = wants + putBack }
 
-    /// Takes the next wants, at most `limit`, without what is known or reserved by now. Empty only when nothing is left.
+    /// Removes and returns up to `limit` wants, without versions that are now stored or reserved. The result is empty only if nothing is
+    /// left.
     mutating func take(limit: Int, ledger: VersionLedger, reserved: Reserved) -> [ReadRequest.Want] {
         var wants: [ReadRequest.Want] = []
         let waiting = putBack
@@ -83,7 +84,7 @@ struct SyncNeeds: Sendable {
 }
 
 extension ActorNeeds {
-    /// Drops from the newest end what came meanwhile, range by range, however long the ranges are.
+    /// Drops the newest versions if they have arrived in the meantime. It works on whole ranges, so their length does not matter.
     fileprivate mutating func dropKnownTail(_ ledger: VersionLedger) {
         guard let entry = ledger[actor] else { return }
         while let newest = versions.ranges.last {
@@ -93,7 +94,7 @@ extension ActorNeeds {
         }
     }
 
-    /// Takes the newest piece, or the newest versions up to `limit`; nil when nothing is left.
+    /// Removes and returns the newest partial version, or up to `limit` of the newest versions; nil if nothing is left.
     fileprivate mutating func popNewest(_ limit: UInt64) -> ReadRequest.Want? {
         let newest = versions.ranges.last
         if let piece = pieces.last, piece.version > newest?.upperBound ?? 0 {
@@ -109,7 +110,7 @@ extension ActorNeeds {
 }
 
 extension ReadRequest.Want {
-    /// What of the want is not on disk.
+    /// The parts of the want that are not on disk.
     fileprivate func without(_ ledger: VersionLedger) -> [Self] {
         guard let entry = ledger[actor] else { return [self] }
         switch self {
@@ -124,7 +125,7 @@ extension ReadRequest.Want {
         }
     }
 
-    /// What of the want both sides mean; empty when they are about different things.
+    /// The part that two wants have in common; empty if they do not overlap.
     func intersection(_ other: Self) -> [Self] {
         guard actor == other.actor, versions.overlaps(other.versions) else { return [] }
         switch (self, other) {
@@ -144,7 +145,7 @@ extension [ReadRequest.Want] {
     fileprivate func without(_ reserved: SyncNeeds.Reserved) -> [ReadRequest.Want] {
         guard !reserved.wants.isEmpty || !reserved.held.isEmpty else { return self }
         return flatMap { want -> [ReadRequest.Want] in
-            // The rest of a version that came in part is asked for by its sequence numbers.
+            // The rest of a partial version is requested by sequence numbers, so only whole versions are filtered here.
             guard case .versions(let actor, let versions) = want, let held = reserved.held[actor] else { return [want] }
             return held.gaps(in: versions).ranges.reversed().map { .versions(actor, $0) }
         }.flatMap { want -> [ReadRequest.Want] in
@@ -165,12 +166,12 @@ extension [ReadRequest.Want] {
         others.isEmpty ? self : without(SyncNeeds.Reserved(wants: others))
     }
 
-    /// What of `others` lies within these wants: an answer may only speak of what was asked.
+    /// The parts of `others` that lie within these wants. A response may cover only what was requested.
     func restricting(_ others: [ReadRequest.Want]) -> [ReadRequest.Want] {
         others.flatMap { other in flatMap { $0.intersection(other) } }
     }
 
-    /// What of `empties` lies within the versions of these wants.
+    /// The parts of `empties` that lie within the versions of these wants.
     func restricting(_ empties: EmptyVersions) -> [EmptyVersions] {
         filter { $0.actor == empties.actor && $0.versions.overlaps(empties.versions) }
             .map { EmptyVersions(actor: empties.actor, versions: $0.versions.clamped(to: empties.versions)) }

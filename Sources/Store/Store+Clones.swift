@@ -7,7 +7,7 @@ extension Store {
     /// Until a database that could not part from its copy, for want of room say, is asked again. Meanwhile rows differ between nodes.
     public static let partingPause = Duration.seconds(5)
 
-    /// What has come of a `Parting`.
+    /// What has come of a `CloneResolution`.
     package enum Parted: Sendable {
         /// The process has to start anew.
         case identityGivenUp
@@ -16,7 +16,7 @@ extension Store {
     }
 
     /// Does what the node has decided. After an error it is to be asked again, `partingPause` later.
-    package func part(_ parting: Parting) throws(StoreError) -> Parted {
+    package func part(_ parting: CloneResolution) throws(StoreError) -> Parted {
         switch parting.step {
         case .giveUpIdentity:
             try giveUpIdentity(above: parting.floor)

@@ -15,12 +15,12 @@ struct StoreCopies {
 /// transactions like any other. So schema, identity and all that is local stay without being carried over, and nothing of the giver's runs.
 extension Store {
     /// Throws only when the storage is broken.
-    func carryOut(_ task: CopyTask) throws(StoreError) -> CopyResult {
+    func carryOut(_ task: SnapshotTask) throws(StoreError) -> SnapshotResult {
         do throws(StoreError) {
             switch task {
             case .assess:
                 try SnapshotTransaction(backlog, self).checkFitForCopy()
-                return .facts(CopyFacts(shape: catalog.copyShape, room: SpoolBytes.room(beside: location)))
+                return .facts(SnapshotEstimate(shape: catalog.copyShape, room: SpoolBytes.room(beside: location)))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropTakenCopy(because: error)

@@ -54,7 +54,7 @@ import Testing
 
     @Test("metrics: a node that is behind without gaps says what it lacks")
     func firstLoad() {
-        var (facts, condition) = (Scrape(status: TelemetrySnapshot(actor: Self.own)), MemberCondition())
+        var (facts, condition) = (Scrape(status: TelemetrySnapshot(actor: Self.own)), NodeHealth())
         (condition.behind, condition.missingVersions) = (.seconds(30), 12_345)
         let record = MemberRecord(actor: Self.own, address: loopback, generation: 1)
         var host = HostReport(MemberReport(Member(record: record, incarnation: 0, state: .alive)))

@@ -18,14 +18,14 @@ import Testing
     /// The first is this host.
     private static func host(
         _ number: Int, _ state: Member.State = .alive, region: String = "ams", name: String? = nil, at place: Int? = nil,
-        _ change: (inout MemberCondition) -> Void = { _ in }
+        _ change: (inout NodeHealth) -> Void = { _ in }
     ) -> HostReport {
         let record = MemberRecord(
             actor: actor(number), address: Address(ipv4: 0x0A00_0000 + UInt32(place ?? number), port: 4_001), generation: 1)
         let attributes = MemberAttributes(host: name ?? "host-\(number)", region: region)
         var report = HostReport(
             MemberReport(Member(record: record, incarnation: 0, state: state, roundTrip: .milliseconds(12), attributes: attributes)))
-        var condition = MemberCondition()
+        var condition = NodeHealth()
         (condition.build, condition.freeBytes, report.toldAt) = ("0.1.0", 40 << 30, now)
         change(&condition)
         (report.condition, report.isSelf, report.member.since, report.lastHeard) = (condition, number == 1, now - 300_000, now - 310_000)

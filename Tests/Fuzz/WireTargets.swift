@@ -12,8 +12,8 @@ let wireTargets = [
         _ = try? Envelope.read(from: &reader)
         let body = reader.rest
         if let packet = try? MembershipPacket(body) { precondition((try? MembershipPacket(packet.encoded[...])) != nil) }
-        if let message = try? ConditionMessage(from: reader) {
-            precondition((try? ConditionMessage(from: ByteReader(message.bytes(cluster: 0)[Envelope.overhead...]))) != nil)
+        if let message = try? HealthMessage(from: reader) {
+            precondition((try? HealthMessage(from: ByteReader(message.bytes(cluster: 0)[Envelope.overhead...]))) != nil)
         }
         var records = reader
         while !records.isAtEnd, (try? BroadcastRecord.read(from: &records)) != nil {}

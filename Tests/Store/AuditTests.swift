@@ -121,7 +121,7 @@ import Testing
     }
     // MARK: What a node cannot know
 
-    private func doubts(_ store: Store, about row: AuditedRow) throws -> [AuditDoubt] {
+    private func doubts(_ store: Store, about row: AuditedRow) throws -> [AuditUncertainty] {
         var question = AuditQuestion(table: try survey(store).table, shape: try survey(store).shape)
         question.keys = [AuditQuestion.Key(key: row.key, needs: row.marks)]
         return try answer(store, question).doubts.map(\.reason)

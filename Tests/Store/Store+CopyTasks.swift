@@ -5,7 +5,7 @@ import Testing
 
 /// The tasks that nodes give out, by hand.
 extension Store {
-    func ask(_ task: CopyTask) -> CopyResult? { if case .snapshot(let result) = execute(.snapshot(task)) { result } else { nil } }
+    func ask(_ task: SnapshotTask) -> SnapshotResult? { if case .snapshot(let result) = execute(.snapshot(task)) { result } else { nil } }
 
     func makeCopy() throws -> [UInt8] {
         guard case .made(let count, true, _)? = ask(.make(isFirst: true)),

@@ -149,7 +149,7 @@ import Testing
             store.take(try other.run("INSERT INTO a (id, n) VALUES (50, '50')").chunks)
         }
         let words = ["paused", "dropped", "held"][reason]
-        for task in [CopyTask.assess, .estimate([]), .make(isFirst: true)] { #expect("\(store.ask(task) as Any)".contains(words)) }
+        for task in [SnapshotTask.assess, .estimate([]), .make(isFirst: true)] { #expect("\(store.ask(task) as Any)".contains(words)) }
         #expect(store.refusal(of: copy)?.contains(words) == true)
     }
 

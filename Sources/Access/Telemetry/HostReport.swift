@@ -9,7 +9,7 @@ package struct HostReport: Hashable, Sendable {
     package var lastHeard: Int64?
     /// Nil for a build that does not tell, and before it has. Of another member texts may be cut short and the last problems left out;
     /// those of `HealthProblem.Kind.cutOff` are not told.
-    package var condition: MemberCondition?
+    package var condition: NodeHealth?
     /// When the member said that, in milliseconds since 1970 by this node's clock. It says nothing while nothing changes.
     package var toldAt: Int64?
     /// How long writes took to get to it over the last two minutes, by where they were made; empty where it has not told.
@@ -33,7 +33,7 @@ package struct LagTotal: Hashable, Sendable {
     package mutating func add(_ other: LagTotal) { (count, sum) = (count &+ other.count, sum + other.sum) }
 }
 
-extension MemberCondition {
+extension NodeHealth {
     /// Its problems. A kind of a later build is `other`.
     package var healthProblems: [HealthProblem] {
         get {

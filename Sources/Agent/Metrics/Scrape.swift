@@ -23,7 +23,7 @@ struct Scrape: Sendable {
     var database: DatabaseStatistics { status.database ?? DatabaseStatistics() }
     var ownHost: HostReport? { status.hosts.first(where: \.isSelf) }
     /// The health report that this node sends to other members.
-    var condition: MemberCondition? { ownHost?.condition }
+    var condition: NodeHealth? { ownHost?.condition }
 
     /// As `patina status` has them. Gaps alone are none while sync fetches what lies above all that is here, as for a new node.
     var missingVersions: UInt64 { max(UInt64(clamping: status.gaps), condition.map { $0.behind > .zero ? $0.missingVersions : 0 } ?? 0) }

@@ -10,7 +10,7 @@ package struct Chaos: Sendable {
     /// Indexed by the point's raw value; empty if no point is enabled.
     private var streams: [Random] = []
     /// The points that fired since the last call of `takeFired()`, in order.
-    private var struck: [ChaosPoint] = []
+    private var fired: [ChaosPoint] = []
 
     /// Disables all points.
     package init() { (points, often, fire) = (0, 0, 0) }
@@ -26,20 +26,20 @@ package struct Chaos: Sendable {
 
     /// Returns true if the point fires now.
     @inlinable @inline(__always)
-    package mutating func point(_ point: ChaosPoint) -> Bool { points & point.bit != 0 && strikes(point) }
+    package mutating func point(_ point: ChaosPoint) -> Bool { points & point.bit != 0 && fires(point) }
 
     @usableFromInline @inline(never)
-    mutating func strikes(_ point: ChaosPoint) -> Bool {
+    mutating func fires(_ point: ChaosPoint) -> Bool {
         let chance = often & point.bit == 0 ? fire : max(fire, ChaosConfiguration.oftenFire)
         guard streams[Int(point.rawValue)].chance(partsPerMillion: chance) else { return false }
-        struck.append(point)
+        fired.append(point)
         return true
     }
 
     /// Returns and clears the points that have fired.
-    package mutating func takeStruck() -> [ChaosPoint] {
-        guard !struck.isEmpty else { return [] }
-        defer { struck.removeAll(keepingCapacity: true) }
-        return struck
+    package mutating func takeFired() -> [ChaosPoint] {
+        guard !fired.isEmpty else { return [] }
+        defer { fired.removeAll(keepingCapacity: true) }
+        return fired
     }
 }

@@ -14,10 +14,10 @@ public struct MemberFeatures: OptionSet, Hashable, Sendable {
     @inlinable package static var sketches: MemberFeatures { MemberFeatures(rawValue: 1 << 2) }
     /// Reads compressed messages.
     @inlinable package static var compression: MemberFeatures { MemberFeatures(rawValue: 1 << 3) }
-    /// Sends and receives snapshots. The engine sets this, because its store has to carry out each `CopyTask`.
-    @inlinable package static var copies: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
-    /// Tells how it is, and knows it of the others. For an engine that sends `NodeCommand.report`.
-    @inlinable package static var conditions: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
+    /// Sends and receives snapshots. The engine sets this, because its store has to carry out each `SnapshotTask`.
+    @inlinable package static var snapshots: MemberFeatures { MemberFeatures(rawValue: 1 << 5) }
+    /// Gossips health reports. An engine that sets this must send `NodeCommand.reportHealth`.
+    @inlinable package static var healthReports: MemberFeatures { MemberFeatures(rawValue: 1 << 6) }
 
     /// The features that this release's state machines support with any engine.
     package static let core: MemberFeatures = [.routes, .packedLists, .sketches]

@@ -31,6 +31,7 @@ public struct RowClock: Hashable, Sendable {
     }
 }
 
+/// Identifies the write that inserted or deleted a row. It corresponds to the clock of cr-sqlite's sentinel column.
 public struct SentinelClock: Hashable, Sendable {
     public var site: Int
     public var version: UInt64
@@ -46,6 +47,7 @@ public struct SentinelClock: Hashable, Sendable {
     }
 }
 
+/// The CRDT metadata of one cell: its column version, and the write that produced its value.
 public struct CellClock: Hashable, Sendable {
     public var column: Int
     public var columnVersion: UInt64

@@ -52,8 +52,8 @@ public struct AbsentVersions: Sendable {
 
     /// The actors of which this node has versions or should have some, in ascending order.
     public func actors(beside ledger: VersionLedger) -> [ActorID] {
-        let strangers = unstored.keys.filter { ledger[$0] == nil }
-        return strangers.isEmpty ? ledger.actors : (ledger.actors + strangers).sorted()
+        let unknown = unstored.keys.filter { ledger[$0] == nil }
+        return unknown.isEmpty ? ledger.actors : (ledger.actors + unknown).sorted()
     }
 
     /// The actors that may have missing versions, in no particular order.
@@ -170,7 +170,7 @@ public struct AbsentVersions: Sendable {
     // MARK: What actors say
 
     /// Records the numbers that a newly started process advertises as skipped. Its next run will advertise different ones.
-    package mutating func memberSpoke(_ actor: ActorID, _ life: MemberLife?) {
+    package mutating func memberStarted(_ actor: ActorID, _ life: MemberLife?) {
         revision += 1
         guard actor != own, let skipped = skipped(by: actor, life), skipped.ranges.count <= Self.keptRanges else { return }
         shared[actor] = skipped

@@ -143,7 +143,7 @@ extension ByteReader {
         case 2: return .answer(try readAuditAnswer())
         case 3: return .repaired(isAtEnd ? nil : try readString())
         case 4: return .outdated
-        case 5: return .unproven(AuditDoubt(rawValue: try readByte()) ?? .dropped)
+        case 5: return .unproven(AuditUncertainty(rawValue: try readByte()) ?? .dropped)
         default: throw MalformedInput("unknown audit result kind \(tag)")
         }
     }
@@ -175,7 +175,7 @@ extension ByteReader {
         for _ in 0..<(try readListCount(of: "doubtful rows", least: 2, limit: AuditQuestion.keyLimit)) {
             let key = Array(try readBytes())
             // An unknown reason from a newer release still means that the row is uncertain.
-            answer.doubts.append(AuditAnswer.Doubt(key: key, reason: AuditDoubt(rawValue: try readByte()) ?? .dropped))
+            answer.doubts.append(AuditAnswer.Doubt(key: key, reason: AuditUncertainty(rawValue: try readByte()) ?? .dropped))
         }
         return answer
     }

@@ -40,6 +40,7 @@ package struct AuditRange: Hashable, Sendable {
     package static let unknownDigest: UInt64 = 0
 }
 
+/// One slice of a table in an audit pass, as the digests of consecutive key ranges.
 package struct AuditSurvey: Hashable, Sendable {
     package var table: String
     /// A hash of the table's column names. Two nodes can compare rows only if it is equal.
@@ -58,6 +59,7 @@ package struct AuditSurvey: Hashable, Sendable {
     package var end: AuditPlace { AuditPlace(table: table, key: ranges.last?.through) }
 }
 
+/// Asks a store for the rows of one table that an audit wants to compare, by range or by key.
 package struct AuditQuestion: Hashable, Sendable {
     package var table: String
     package var shape: UInt64
@@ -86,6 +88,7 @@ package struct AuditQuestion: Hashable, Sendable {
     static let keyLimit = 64
 }
 
+/// The rows that a store returns for an `AuditQuestion`.
 package struct AuditAnswer: Hashable, Sendable {
     package struct Range: Hashable, Sendable {
         /// The range's index in the question.
@@ -112,9 +115,9 @@ package struct AuditAnswer: Hashable, Sendable {
 
     package struct Doubt: Hashable, Sendable {
         package var key: [UInt8]
-        package var reason: AuditDoubt
+        package var reason: AuditUncertainty
 
-        package init(key: [UInt8], reason: AuditDoubt) {
+        package init(key: [UInt8], reason: AuditUncertainty) {
             self.key = key
             self.reason = reason
         }
@@ -132,7 +135,7 @@ package enum AuditResult: Hashable, Sendable {
     /// The row that was to be repaired has been written meanwhile.
     case outdated
     /// The row is unchanged, because this node cannot know its true state.
-    case unproven(AuditDoubt)
+    case unproven(AuditUncertainty)
 }
 
 extension AuditTask {
@@ -141,7 +144,7 @@ extension AuditTask {
 }
 
 /// Why a node cannot know the true state of a row, although it has all the versions that the row consists of.
-package enum AuditDoubt: UInt8, Hashable, Sendable {
+package enum AuditUncertainty: UInt8, Hashable, Sendable {
     /// The table or a column was dropped and recreated on that node, so only that node has lost its contents.
     case dropped = 1
     /// Tombstones were removed after the row was written, on that node or before it caught up. The row's tombstone may have been among

@@ -34,7 +34,7 @@ extension ByteWriter {
                 write(task)
             case .snapshot(let task):
                 write(UInt8(2))
-                write(copyTask: task)
+                write(snapshotTask: task)
             case .apply, .read, .saveMembers: write(UInt8(0))
             }
         case .saveMembers(let members):
@@ -92,7 +92,7 @@ extension ByteReader {
             let request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
             switch try readByte() {
             case 0: return .read(request)
-            case 2: return StoreOperation(.snapshot(try readCopyTask()))
+            case 2: return StoreOperation(.snapshot(try readSnapshotTask()))
             default: return StoreOperation(.audit(try readAuditTask()))
             }
         case .saveMembers: return .saveMembers(try readMembers())

@@ -48,7 +48,7 @@ extension StoreResult {
         case .read(let chunks, let empties, let remaining): self = .read(chunks: chunks, empties: empties, remaining: remaining)
         case .savedMembers: self = .savedMembers
         case .audit(let result): self.init { $0.write(result) }
-        case .snapshot(let result): self.init { $0.write(copyResult: result) }
+        case .snapshot(let result): self.init { $0.write(snapshotResult: result) }
         case .unsupported: self = .read(chunks: [], empties: [], remaining: [])
         case .failed(let reason): self = .failed(reason: reason)
         }
@@ -74,7 +74,7 @@ extension StoreReply {
             if kind == .audit {
                 self = (try? reader?.readAuditResult()).map { .audit($0) } ?? .unsupported
             } else {
-                self = (try? reader?.readCopyResult()).map { .snapshot($0) } ?? .unsupported
+                self = (try? reader?.readSnapshotResult()).map { .snapshot($0) } ?? .unsupported
             }
         case .read(let chunks, let empties, let remaining): self = .read(chunks: chunks, empties: empties, remaining: remaining)
         case .savedMembers: self = .savedMembers

@@ -12,7 +12,7 @@ package enum StoreTask: Hashable, Sendable {
     /// One step of a row-by-row comparison with a peer, whichever of the two nodes started it.
     indirect case audit(AuditTask)
     /// One step of sending or receiving a snapshot.
-    indirect case snapshot(CopyTask)
+    indirect case snapshot(SnapshotTask)
 
     /// A task without its payload.
     package enum Kind: Hashable, Sendable { case apply, read, saveMembers, audit, snapshot }
@@ -32,7 +32,7 @@ package enum StoreTask: Hashable, Sendable {
         switch self {
         case .apply, .saveMembers, .audit(.repair): true
         case .read, .audit: false
-        case .snapshot(let step): step.isOfTaker
+        case .snapshot(let step): step.isForReceiver
         }
     }
 }
@@ -45,7 +45,7 @@ package enum StoreReply: Hashable, Sendable {
     case read(chunks: [Chunk], empties: [EmptyVersions], remaining: [ReadRequest.Want])
     case savedMembers
     indirect case audit(AuditResult)
-    indirect case snapshot(CopyResult)
+    indirect case snapshot(SnapshotResult)
     /// The store does not implement audits or snapshots. This is not a storage failure.
     case unsupported
     /// The task had no effect. The node may retry it.

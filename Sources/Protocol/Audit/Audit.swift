@@ -24,7 +24,7 @@ struct Audit: Sendable {
         var row: AuditedRow
         var votes: [(voter: ActorID, row: AuditedRow)] = []
         /// The members that were asked and cannot know the row's true state.
-        var doubts: [(voter: ActorID, reason: AuditDoubt)] = []
+        var doubts: [(voter: ActorID, reason: AuditUncertainty)] = []
         /// The number of sessions since the row was found.
         var sessions = 0
     }

@@ -17,7 +17,7 @@ public struct AuditStatus: Hashable, Sendable {
             /// The row exists on some nodes but not on others, which have removed tombstones since it was written.
             case forgotten
 
-            init(_ doubt: AuditDoubt) {
+            init(_ doubt: AuditUncertainty) {
                 switch doubt {
                 case .dropped: self = .dropped
                 case .forgotten: self = .forgotten

@@ -56,12 +56,12 @@ extension Broadcast {
         unsettledUntil = now + Self.unsettledTime
         guard configuration.kind == .trees, configuration.shape == .regions, home != 0 || isRegional(among: members) else { return }
         // A refresh is O(members), and a forming cluster has that many changes in a row, so refreshes are rate limited.
-        look(at: max(now + .milliseconds(50), lastLook + .microseconds(500 * members)), into: &outputs)
+        scheduleRefresh(at: max(now + .milliseconds(50), lastRefresh + .microseconds(500 * members)), into: &outputs)
     }
 
-    private mutating func look(at instant: Instant, into outputs: inout [Output]) {
-        guard lookAt.map({ instant < $0 }) ?? true else { return }
-        lookAt = instant
+    private mutating func scheduleRefresh(at instant: Instant, into outputs: inout [Output]) {
+        guard refreshAt.map({ instant < $0 }) ?? true else { return }
+        refreshAt = instant
         wake(at: instant, into: &outputs)
     }
 
@@ -71,8 +71,8 @@ extension Broadcast {
         isMapStale = false
     }
 
-    mutating func lookAround(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        (lookAt, lastLook) = (nil, now)
+    mutating func refreshContacts(now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        (refreshAt, lastRefresh) = (nil, now)
         let members = context.members
         guard !hasLeft else { return }
         refreshMap(context)
@@ -102,16 +102,16 @@ extension Broadcast {
         if isSearching(among: members) { foundRegion(now: now, context: context, into: &outputs) }
     }
 
-    mutating func received(receipt ticket: UInt64, from sender: ActorID, now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        guard let roundTrip = handovers.settle(ticket, by: sender, now: now), let place = context.members.place(of: sender) else { return }
+    mutating func received(acknowledgement ticket: UInt64, from sender: ActorID, now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        guard let roundTrip = relays.settle(ticket, by: sender, now: now), let place = context.members.place(of: sender) else { return }
         let (member, region) = (context.members[place].record, context.traits(at: place).region)
         switch contacts.answered(member) {
         case false?:
             // The first round trip may have included a handshake, so measure again.
-            if handovers.roundTrip(to: region) == nil, isRegional(among: context.members.count) { greet(member, now: now, into: &outputs) }
+            if relays.roundTrip(to: region) == nil, isRegional(among: context.members.count) { greet(member, now: now, into: &outputs) }
         case nil where region != home: return
         case true?, nil:
-            handovers.measured(roundTrip, to: region)
+            relays.measured(roundTrip, to: region)
             if region != 0, roundTrip <= Self.nearRoundTrip, isSearching(among: context.members) { move(to: region, into: &outputs) }
         }
     }
@@ -127,13 +127,13 @@ extension Broadcast {
             foundingSince = nil
             return
         }
-        look(at: now + Self.foundingPause, into: &outputs)
+        scheduleRefresh(at: now + Self.foundingPause, into: &outputs)
         guard let since = foundingSince else {
             foundingSince = now
             return
         }
         guard now - since >= Self.foundingPause else { return }
-        let measured = named.compactMap { region in handovers.roundTrip(to: region.name).map { ($0, region.name) } }
+        let measured = named.compactMap { region in relays.roundTrip(to: region.name).map { ($0, region.name) } }
         // Unresponsive gateways delay the decision only briefly.
         guard measured.count == named.count || now - since >= Self.foundingPause * 5 else { return }
         if let (roundTrip, name) = measured.min(by: <), roundTrip <= Self.nearRoundTrip || named.count >= Self.foundedLimit {

@@ -20,14 +20,14 @@ extension Broadcast {
     mutating func originate(_ payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // Bulky chunks use only the second tree, so that later writes do not queue behind them on the links of the first.
         let isBulky = payloads.first?.isBulky == true
-        take(ChunkRoute(tree: isBulky ? .second : .first, duty: .world), for: payloads, now: now, context: context, into: &outputs)
+        take(ChunkRoute(tree: isBulky ? .second : .first, assignment: .world), for: payloads, now: now, context: context, into: &outputs)
     }
 
     /// Carries out a route's assignment, now or with the next batch.
     mutating func take(_ route: ChunkRoute, for payloads: [Payload], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         // Chunks that arrived together have already been batched.
         if payloads.count == 1, !payloads[0].isBulky {
-            let isGathered = if case .span = route.duty { !route.isRepair && gathers(now: now) } else { false }
+            let isGathered = if case .span = route.assignment { !route.isRepair && gathers(now: now) } else { false }
             if batches.hold(payloads[0], for: route, isGathered: isGathered, now: now) {
                 return sendBatches(now: now, context: context, into: &outputs)
             }
@@ -52,7 +52,7 @@ extension Broadcast {
     ) {
         refreshMap(context)
         for parcel in parcels(of: payloads) {
-            switch route.duty {
+            switch route.assignment {
             case .none: return
             case .span(let span): cover(span, with: parcel, route, now: now, context: context, into: &outputs)
             case .region(home): cover(ChunkRoute.Span(), with: parcel, route, now: now, context: context, into: &outputs)
@@ -63,7 +63,7 @@ extension Broadcast {
                 }
                 // In the first tree, only the origin is assigned the whole cluster.
                 if route.tree == .first, hasSecondTree {
-                    hand(parcel, ChunkRoute(tree: .second, duty: .world), now: now, context: context, into: &outputs)
+                    hand(parcel, ChunkRoute(tree: .second, assignment: .world), now: now, context: context, into: &outputs)
                 }
                 cover(ChunkRoute.Span(), with: parcel, route, now: now, context: context, into: &outputs)
             }
@@ -71,7 +71,7 @@ extension Broadcast {
     }
 
     /// While older releases are present, the ring tree is the second path instead.
-    var hasSecondTree: Bool { configuration.trees > 1 && map.strangers == 0 }
+    var hasSecondTree: Bool { configuration.trees > 1 && map.legacyMembers == 0 }
 
     private mutating func parcels(of payloads: [Payload]) -> [Parcel] {
         var parcels: [Parcel] = []
@@ -130,13 +130,13 @@ extension Broadcast {
 
     /// Gives an assignment to the best member that has not been tried yet.
     private mutating func hand(
-        _ parcel: Parcel, _ route: ChunkRoute, after former: Handovers.Handover? = nil, isGathered: Bool = false, now: Instant,
+        _ parcel: Parcel, _ route: ChunkRoute, after former: RelayAssignments.PendingRelay? = nil, isGathered: Bool = false, now: Instant,
         context: NodeContext, into outputs: inout [Output]
     ) {
         let tried = former.map { $0.tried + [$0.member] } ?? []
         let mayDetour = former?.mayDetour ?? !route.isRepair
         guard tried.count <= configuration.graftAttempts,
-            let place = bearer(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
+            let place = assignee(of: route, except: tried, mayDetour: mayDetour, isGathered: isGathered, now: now, members: context.members)
         else {
             if former != nil { outputs.append(.measure(.leftToSync(chunks: parcel.chunks.count))) }
             return
@@ -144,44 +144,44 @@ extension Broadcast {
         let member = context.members[place].record
         let region = context.traits(at: place).region
         let isCold = region == home || !contacts.isWarm(member)
-        let usual = handovers.patience(with: region, isCold: isCold) ?? configuration.graftTimeout * 2
+        let usual = relays.timeout(with: region, isCold: isCold) ?? configuration.graftTimeout * 2
         // Back off exponentially: when several members in a row are late, all of them may be busy.
-        let patience = usual * (1 << min(tried.count, 4)) + Self.timePerByte * parcel.body.count
-        let handover = Handovers.Handover(
-            ticket: handovers.ticket(now: now), member: member.actor, route: route, chunks: parcel.chunks, tried: tried,
-            mayDetour: mayDetour, isBulky: parcel.isBulky, patience: patience, deadline: now + patience)
-        if handovers.add(handover) {
-            wake(at: handover.deadline, into: &outputs)
+        let timeout = usual * (1 << min(tried.count, 4)) + Self.timePerByte * parcel.body.count
+        let relay = RelayAssignments.PendingRelay(
+            ticket: relays.ticket(now: now), member: member.actor, route: route, chunks: parcel.chunks, tried: tried,
+            mayDetour: mayDetour, isBulky: parcel.isBulky, timeout: timeout, deadline: now + timeout)
+        if relays.add(relay) {
+            wake(at: relay.deadline, into: &outputs)
         } else {
             outputs.append(.measure(.dropped(.missingChunks)))
         }
         if chaos.point(.pushSkipped) { return }
-        send(message(parcel, route, ticket: Ticket(address: address, number: handover.ticket)), to: member.address, into: &outputs)
+        send(message(parcel, route, ticket: Ticket(address: address, number: relay.ticket)), to: member.address, into: &outputs)
     }
 
     /// Sends an empty assignment, which only asks for an acknowledgement.
     mutating func greet(_ member: MemberRecord, now: Instant, into outputs: inout [Output]) {
-        let ticket = Ticket(address: address, number: handovers.ticket(now: now))
-        send(message(Parcel(), ChunkRoute(tree: .first, duty: .none), ticket: ticket), to: member.address, into: &outputs)
+        let ticket = Ticket(address: address, number: relays.ticket(now: now))
+        send(message(Parcel(), ChunkRoute(tree: .first, assignment: .none), ticket: ticket), to: member.address, into: &outputs)
     }
 
     /// Gives the assignments that were not acknowledged in time to other members.
-    mutating func handOverAgain(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        for late in handovers.overdue(now: now) {
+    mutating func reassignOverdue(now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        for late in relays.overdue(now: now) {
             refreshMap(context)
-            let route = ChunkRoute(tree: late.route.tree, duty: late.route.duty, isRepair: true)
+            let route = ChunkRoute(tree: late.route.tree, assignment: late.route.assignment, isRepair: true)
             let payloads = late.chunks.compactMap { cache.payload($0) }
             for parcel in parcels(of: payloads) { hand(parcel, route, after: late, now: now, context: context, into: &outputs) }
         }
     }
 
-    private func bearer(
+    private func assignee(
         of route: ChunkRoute, except tried: [ActorID], mayDetour: Bool, isGathered: Bool, now: Instant, members: MemberTable
     )
         -> MemberTable.Place?
     {
-        var choice = Choice(tried: tried, handovers: handovers, members: members, now: now)
-        switch route.duty {
+        var choice = Choice(tried: tried, relays: relays, members: members, now: now)
+        switch route.assignment {
         case .none: return nil
         case .span(let span):
             let indices = map.indices(in: span, of: members)
@@ -213,7 +213,7 @@ extension Broadcast {
         if let region = map.region(home), let near = choice.gateway(of: region, in: .second) { return near }
         var nearest: (roundTrip: Duration, place: MemberTable.Place)?
         for region in map.regions where region.name != avoided {
-            let roundTrip = handovers.roundTrip(to: region.name) ?? .seconds(3_600)
+            let roundTrip = relays.roundTrip(to: region.name) ?? .seconds(3_600)
             guard nearest.map({ roundTrip < $0.roundTrip }) ?? true, let place = choice.gateway(of: region, in: .second) else { continue }
             nearest = (roundTrip, place)
         }
@@ -223,7 +223,7 @@ extension Broadcast {
     /// Searches for a member that is likely to respond.
     private struct Choice {
         let tried: [ActorID]
-        let handovers: Handovers
+        let relays: RelayAssignments
         let members: MemberTable
         let now: Instant
         /// The first member that was skipped as silent or suspect, as a last resort.
@@ -232,7 +232,7 @@ extension Broadcast {
         mutating func accepts(_ place: MemberTable.Place) -> Bool {
             let entry = members[place]
             if tried.contains(entry.record.actor) { return false }
-            if entry.state == .alive, !handovers.isSilent(entry.record.actor, now: now) { return true }
+            if entry.state == .alive, !relays.isSilent(entry.record.actor, now: now) { return true }
             if doubtful == nil { doubtful = place }
             return false
         }

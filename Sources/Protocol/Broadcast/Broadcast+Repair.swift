@@ -105,7 +105,7 @@ extension Broadcast {
         refreshMap(context)
         guard let member = context.members.first(where: { $0.address == peer })?.actor else { return }
         let wasSentTo =
-            now < ringUsedAt + Self.inFlight || handovers.awaits(member, now: now)
+            now < ringUsedAt + Self.inFlight || relays.awaits(member, now: now)
             || map.local.contains { context.members[$0].record.actor == member }
         if wasSentTo { announce(ids.sorted(), to: [peer], into: &outputs) }
     }
@@ -113,8 +113,8 @@ extension Broadcast {
     mutating func heard(_ list: ChunkList, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         for id in list.ids where !context.isKnown(id) && !cache.contains(id) {
             // In the regional trees the announcer is a neighbour, so a copy in flight is about as near and a short wait suffices.
-            let isNear = id.isComplete && isRegional(among: context.members.count) && map.strangers == 0
-            let delay = isNear ? handovers.patience(with: home, isCold: true) : nil
+            let isNear = id.isComplete && isRegional(among: context.members.count) && map.legacyMembers == 0
+            let delay = isNear ? relays.timeout(with: home, isCold: true) : nil
             let isFull = chaos.point(.missingFull) || !missing.announced(id, by: list.sender, now: now, delay: delay)
             if isFull { outputs.append(.measure(.dropped(.missingChunks))) }
         }

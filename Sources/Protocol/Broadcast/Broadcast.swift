@@ -78,15 +78,15 @@ public struct Broadcast {
     var map = RegionMap()
     /// The members have changed since `map` or `learnt` was computed.
     var isMapStale = true
-    var handovers = Handovers()
+    var relays = RelayAssignments()
     var batches = Batches()
     var flow = ChunkFlow()
     var contacts = Contacts()
     /// Until this time, peers may not know all the members that this node knows.
     var unsettledUntil = Instant.zero
     /// When the contacts are refreshed next, and when they were last refreshed.
-    var lookAt: Instant?
-    var lastLook = Instant(nanoseconds: .min / 2)
+    var refreshAt: Instant?
+    var lastRefresh = Instant(nanoseconds: .min / 2)
     var hasBeenRegional = false
     var hasLeft = false
     /// The number of lost connections that caused an announcement in the second that ends at `until`.
@@ -101,14 +101,14 @@ public struct Broadcast {
         actor = configuration.actor
         address = configuration.address
         envelope = Envelope(cluster: configuration.cluster, kind: .broadcast)
-        self.configuration = configuration.broadcast.sane
+        self.configuration = configuration.broadcast.validated
         limits = configuration.limits
         self.random = random
         home = MemberTraits(configuration.attributes).region
         chaos = Chaos(configuration.chaos, random: random)
         cache = PayloadCache(
             chunkLimit: limits.cachedChunks, byteLimit: limits.cachedBytes, lifetime: configuration.broadcast.cacheLifetime)
-        missing = MissingChunks(configuration: configuration.broadcast.sane, limit: limits.missingChunks)
+        missing = MissingChunks(configuration: configuration.broadcast.validated, limit: limits.missingChunks)
     }
 
     mutating func handle(_ event: Event, now: Instant, context: NodeContext, into outputs: inout [Output]) {
@@ -129,11 +129,11 @@ public struct Broadcast {
             // Suppress new timers for now; the deadlines below include anything that is planned in the meantime.
             wakeAt = now
             graft(now: now, context: context, into: &outputs)
-            handOverAgain(now: now, context: context, into: &outputs)
+            reassignOverdue(now: now, context: context, into: &outputs)
             sendBatches(now: now, context: context, into: &outputs)
-            if let due = lookAt, due <= now { lookAround(now: now, context: context, into: &outputs) }
+            if let due = refreshAt, due <= now { refreshContacts(now: now, context: context, into: &outputs) }
             wakeAt = nil
-            let deadlines = [missing.nextDeadline, handovers.nextDeadline, batches.deadline, lookAt]
+            let deadlines = [missing.nextDeadline, relays.nextDeadline, batches.deadline, refreshAt]
             if let next = deadlines.lazy.compactMap({ $0 }).min() { wake(at: next, into: &outputs) }
         }
     }
@@ -155,9 +155,9 @@ public struct Broadcast {
     func checkInvariants() {
         cache.checkInvariants()
         missing.checkInvariants()
-        handovers.checkInvariants()
+        relays.checkInvariants()
         precondition(announcing.isEmpty || announceAt != nil, "queued announcements must have a timer")
-        precondition(missing.count + handovers.count + batches.count == 0 || wakeAt != nil, "pending deadlines must have a timer")
+        precondition(missing.count + relays.count + batches.count == 0 || wakeAt != nil, "pending deadlines must have a timer")
     }
 
     // MARK: What is new
@@ -165,7 +165,7 @@ public struct Broadcast {
     private mutating func commit(_ chunks: [Chunk], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let isRegional = isRegional(among: context.members.count)
         if isRegional { refreshMap(context) }
-        let isPushed = !isRegional || map.strangers > 0
+        let isPushed = !isRegional || map.legacyMembers > 0
         var payloads: [Payload] = []
         payloads.reserveCapacity(chunks.count)
         for chunk in chunks {
@@ -193,13 +193,13 @@ public struct Broadcast {
                     guard take(encoded, hops: hops, isGraft: isGraft, now: now, context: context, into: &outputs) else { continue }
                     pushing.append(Payload(id: encoded.id, bytes: encoded.bytes, hops: hops))
                 case .routed(let head, let chunks): try take(head, chunks, pushing: &pushing, now: now, context: context, into: &outputs)
-                case .receipt(let ticket, let member): received(receipt: ticket, from: member, now: now, context: context, into: &outputs)
+                case .acknowledgement(let ticket, let member): received(acknowledgement: ticket, from: member, now: now, context: context, into: &outputs)
                 case .announcement(let list): heard(list, now: now, context: context, into: &outputs)
                 case .graft(let list): served += serve(list, limit: limits.announcedChunks - served, into: &outputs)
                 case .prune(let peer): if isLearnt { learnt.prune(peer) }
                 case .question(let list): outputs.append(.asked(list))
                 case .confirmation(let list, let holder): outputs.append(.confirmed(list, by: holder))
-                case .errand(let list, let asked): outputs.append(.sent(list, to: asked))
+                case .indirectQuestion(let list, let asked): outputs.append(.sent(list, to: asked))
                 case nil: outputs.append(.measure(.skipped(.broadcast)))
                 }
             }
@@ -237,10 +237,10 @@ public struct Broadcast {
             if !isKnown { flow.note(bytes: payload.bytes.count, now: now) }
             let isAnnounced = !isKnown && needsAnnouncing(payload, now: now)
             // A leaf need not cache a chunk that it does not announce, because no peer will request it.
-            guard mark != nil || isAnnounced || map.strangers > 0 else { continue }
+            guard mark != nil || isAnnounced || map.legacyMembers > 0 else { continue }
             if !cache.contains(payload.id) {
-                remember(payload, isPushed: map.strangers > 0, now: now, into: &outputs)
-                if map.strangers > 0 {
+                remember(payload, isPushed: map.legacyMembers > 0, now: now, into: &outputs)
+                if map.legacyMembers > 0 {
                     pushing.append(payload)
                     enqueueAnnouncement(of: payload.id, to: .lazy, now: now, members: context.members, into: &outputs)
                 } else if isAnnounced {
@@ -252,14 +252,14 @@ public struct Broadcast {
         if !passing.isEmpty { take(head.route, for: passing, now: now, context: context, into: &outputs) }
         guard let ticket = head.ticket else { return }
         var writer = envelope.writer(capacity: 28)
-        writer.write(receipt: ticket.number, from: actor)
+        writer.write(acknowledgement: ticket.number, from: actor)
         send(writer.bytes, to: ticket.address, into: &outputs)
     }
 
     /// Two trees with acknowledgements reach every member, provided that all nodes have the same member list and respond. Otherwise
     /// announcements add a third path.
     private func needsAnnouncing(_ payload: Payload, now: Instant) -> Bool {
-        !hasSecondTree || payload.isBulky || now < unsettledUntil || handovers.isAnybodySilent(now: now)
+        !hasSecondTree || payload.isBulky || now < unsettledUntil || relays.hasSilentMember(now: now)
     }
 
     /// Handles a chunk without a route. Returns true if it must be pushed on.
@@ -282,7 +282,7 @@ public struct Broadcast {
             var audience = Audience.children
             if isRegional(among: context.members.count) {
                 refreshMap(context)
-                if map.strangers == 0 { audience = .neighbour }
+                if map.legacyMembers == 0 { audience = .neighbour }
             }
             enqueueAnnouncement(of: payload.id, to: audience, now: now, members: context.members, into: &outputs)
             return false
@@ -297,7 +297,7 @@ public struct Broadcast {
 
     private mutating func remember(_ payload: Payload, isPushed: Bool, now: Instant, into outputs: inout [Output]) {
         // Retries to distant regions take seconds, as do the grafts of older releases, so those cases need the full lifetime.
-        let isBrief = gathers(now: now) && map.strangers == 0 && !handovers.isAnybodySilent(now: now)
+        let isBrief = gathers(now: now) && map.legacyMembers == 0 && !relays.hasSilentMember(now: now)
         cache.lifetime = isBrief ? min(configuration.cacheLifetime, Self.gatheredLifetime) : configuration.cacheLifetime
         if isPushed { ringUsedAt = now }
         let isShort = chaos.point(.cacheShort) && cache.dropOldest()

@@ -14,11 +14,11 @@ enum BroadcastRecord {
         /// Confirms that a member has stored these versions.
         case confirmation = 6
         /// Asks the receiver to forward a question to a member that does not respond to the sender.
-        case errand = 7
+        case indirectQuestion = 7
         /// Chunks in a regional tree, with the receiver's assignment.
         case routed = 8
         /// Acknowledges the routed record with this ticket.
-        case receipt = 9
+        case acknowledgement = 9
         /// Asks the receiver to announce chunks from now on instead of pushing them.
         case prune = 10
     }
@@ -28,10 +28,10 @@ enum BroadcastRecord {
     case graft(ChunkList)
     case question(VersionList)
     case confirmation(VersionList, by: ActorID)
-    case errand(VersionList, to: ActorID)
+    case indirectQuestion(VersionList, to: ActorID)
     /// The reader is positioned at the first chunk.
     case routed(RoutedHead, chunks: ByteReader)
-    case receipt(ticket: UInt64, from: ActorID)
+    case acknowledgement(ticket: UInt64, from: ActorID)
     case prune(Address)
 
     /// Reads the next record. Returns nil for a kind from a newer release, which is skipped.
@@ -48,15 +48,15 @@ enum BroadcastRecord {
         case .confirmation:
             let holder = try record.readActor()
             return .confirmation(try VersionList(from: &record), by: holder)
-        case .errand:
+        case .indirectQuestion:
             let asked = try record.readActor()
-            return .errand(try VersionList(from: &record), to: asked)
+            return .indirectQuestion(try VersionList(from: &record), to: asked)
         case .routed:
             let head = try RoutedHead(from: &record)
             return .routed(head, chunks: record)
-        case .receipt:
+        case .acknowledgement:
             let sender = try record.readActor()
-            return .receipt(ticket: try record.readVarint(), from: sender)
+            return .acknowledgement(ticket: try record.readVarint(), from: sender)
         case .prune: return .prune(try record.readAddress())
         case nil: return nil
         }
@@ -148,8 +148,8 @@ extension ByteWriter {
         }
     }
 
-    mutating func write(receipt ticket: UInt64, from sender: ActorID) {
-        write(BroadcastRecord.Kind.receipt.rawValue)
+    mutating func write(acknowledgement ticket: UInt64, from sender: ActorID) {
+        write(BroadcastRecord.Kind.acknowledgement.rawValue)
         writeRecord { record in
             record.write(sender)
             record.writeVarint(ticket)

@@ -3,7 +3,7 @@
 /// A route names a part of the cluster instead of individual members. Each receiver subdivides it according to its own member list. Nodes
 /// with different lists therefore never deliver to a member twice, and miss only the members that the last forwarder does not know.
 struct ChunkRoute: Hashable, Sendable {
-    enum Duty: Hashable, Sendable {
+    enum Assignment: Hashable, Sendable {
         case none
         /// The members of the receiver's own region whose actor IDs lie in the span.
         case span(Span)
@@ -29,14 +29,14 @@ struct ChunkRoute: Hashable, Sendable {
     }
 
     var tree: Tree
-    var duty: Duty
+    var assignment: Assignment
     /// An earlier member did not acknowledge the assignment, and this route bypasses it.
     var isRepair = false
 
     /// A non-zero hash of the assignment; nil if there is nothing to forward.
     var mark: UInt32? {
         var hasher = Fingerprint.Hasher()
-        switch duty {
+        switch assignment {
         case .none: return nil
         case .world: hasher.combine(1 as UInt64)
         case .region(let name): for word in [2, name] { hasher.combine(word) }
@@ -47,7 +47,7 @@ struct ChunkRoute: Hashable, Sendable {
         return UInt32(truncatingIfNeeded: hasher.finish().low) | 1
     }
 
-    func with(_ duty: Duty) -> ChunkRoute { ChunkRoute(tree: tree, duty: duty, isRepair: isRepair) }
+    func with(_ assignment: Assignment) -> ChunkRoute { ChunkRoute(tree: tree, assignment: assignment, isRepair: isRepair) }
 }
 
 /// A request for an acknowledgement of a routed record.
@@ -76,7 +76,7 @@ struct RoutedHead: Hashable, Sendable {
 
     private enum Flag {
         static let secondTree: UInt8 = 1
-        static let dutyShift: UInt8 = 1
+        static let assignmentShift: UInt8 = 1
         static let repair: UInt8 = 8
         static let ticket: UInt8 = 16
         static let spanEnds: UInt8 = 32
@@ -93,15 +93,15 @@ struct RoutedHead: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(MalformedInput) {
         let flags = try reader.readByte()
-        route = ChunkRoute(tree: flags & Flag.secondTree == 0 ? .first : .second, duty: .none, isRepair: flags & Flag.repair != 0)
-        switch flags >> Flag.dutyShift & 3 {
+        route = ChunkRoute(tree: flags & Flag.secondTree == 0 ? .first : .second, assignment: .none, isRepair: flags & Flag.repair != 0)
+        switch flags >> Flag.assignmentShift & 3 {
         case 0: break
         case 1:
             var span = ChunkRoute.Span(start: try reader.readActor())
             if flags & Flag.spanEnds != 0 { span.end = try reader.readActor() }
-            route.duty = .span(span)
-        case 2: route.duty = .region(try reader.readUInt64())
-        default: route.duty = .world
+            route.assignment = .span(span)
+        case 2: route.assignment = .region(try reader.readUInt64())
+        default: route.assignment = .world
         }
         if flags & Flag.ticket != 0 { ticket = Ticket(address: try reader.readAddress(), number: try reader.readVarint()) }
         count = try reader.readCount(limit: reader.remaining, of: "routed chunks")
@@ -109,16 +109,16 @@ struct RoutedHead: Hashable, Sendable {
 
     func write(to writer: inout ByteWriter) {
         let flags = route.tree.rawValue | (route.isRepair ? Flag.repair : 0) | (ticket == nil ? 0 : Flag.ticket)
-        switch route.duty {
+        switch route.assignment {
         case .none: writer.write(flags)
         case .span(let span):
-            writer.write(flags | 1 << Flag.dutyShift | (span.end == nil ? 0 : Flag.spanEnds))
+            writer.write(flags | 1 << Flag.assignmentShift | (span.end == nil ? 0 : Flag.spanEnds))
             writer.write(span.start)
             if let end = span.end { writer.write(end) }
         case .region(let name):
-            writer.write(flags | 2 << Flag.dutyShift)
+            writer.write(flags | 2 << Flag.assignmentShift)
             writer.write(name)
-        case .world: writer.write(flags | 3 << Flag.dutyShift)
+        case .world: writer.write(flags | 3 << Flag.assignmentShift)
         }
         if let ticket {
             writer.write(ticket.address)

@@ -11,7 +11,7 @@ struct PayloadCache: Sendable {
         let bytes: ArraySlice<UInt8>
         fileprivate let inserted: Instant
         /// The `ChunkRoute.mark` of the last assignment in each tree.
-        fileprivate var duties = SIMD2<UInt32>.zero
+        fileprivate var assignments = SIMD2<UInt32>.zero
         /// The chunk's hop count on arrival; 0 for this node's own.
         let hops: UInt32
         /// False if the chunk came by graft or only through the regional trees. A late eager copy is then still pushed on, once.
@@ -53,8 +53,8 @@ struct PayloadCache: Sendable {
     /// acknowledgement.
     mutating func markDone(_ id: ChunkID, _ mark: UInt32, in tree: ChunkRoute.Tree) -> Bool {
         guard let place = place(of: id) else { return true }
-        defer { ring[place]?.duties[Int(tree.rawValue)] = mark }
-        return ring[place]?.duties[Int(tree.rawValue)] != mark
+        defer { ring[place]?.assignments[Int(tree.rawValue)] = mark }
+        return ring[place]?.assignments[Int(tree.rawValue)] != mark
     }
 
     mutating func markPushed(_ id: ChunkID) { if let place = place(of: id) { ring[place]?.isPushed = true } }

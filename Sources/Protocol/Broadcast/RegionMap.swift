@@ -41,7 +41,7 @@ struct RegionMap: Sendable {
     /// This node's index in `local`.
     private(set) var ownIndex = 0
     /// The number of members that are not known to support routes. They are in no region of this map.
-    private(set) var strangers = 0
+    private(set) var legacyMembers = 0
 
     init() {}
 
@@ -56,7 +56,7 @@ struct RegionMap: Sendable {
             let (other, attributes) = (members[place].record.actor, Int(members[place].attributes))
             let traits = context.traits[attributes]
             guard traits.features.contains(.routes) else {
-                strangers += 1
+                legacyMembers += 1
                 continue
             }
             isLocal[Int(place)] = traits.region == home

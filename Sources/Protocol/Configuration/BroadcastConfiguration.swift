@@ -29,7 +29,7 @@ public struct BroadcastConfiguration: Hashable, Sendable {
     public init() {}
 
     /// The configuration with every invalid value replaced by the nearest valid one.
-    var sane: BroadcastConfiguration {
+    var validated: BroadcastConfiguration {
         var result = self
         // With a fan-out of 1 the tree would be a chain, longer than the hop limit.
         result.fanout = max(fanout, kind == .trees ? 2 : 1)

@@ -59,7 +59,7 @@ public struct MembershipConfiguration: Hashable, Sendable {
     public init() {}
 
     /// The configuration with every invalid value replaced by the nearest valid one.
-    var sane: MembershipConfiguration {
+    var validated: MembershipConfiguration {
         var result = self
         let shortest = Duration.milliseconds(1)
         result.probePeriod = max(probePeriod, .milliseconds(10))

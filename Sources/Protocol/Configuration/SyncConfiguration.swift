@@ -42,7 +42,7 @@ public struct SyncConfiguration: Hashable, Sendable {
     public init() {}
 
     /// The configuration with every invalid value replaced by the nearest valid one.
-    var sane: SyncConfiguration {
+    var validated: SyncConfiguration {
         var result = self
         // With a zero interval, rounds would repeat without time advancing.
         result.minimumInterval = max(minimumInterval, .milliseconds(10))

@@ -55,7 +55,7 @@ struct Confirmations: Sendable {
     var configuration: NodeConfiguration
     private var waits: [Wait] = []
     private var questions: [Question] = []
-    private var errands = Errands()
+    private var indirectQuestions = IndirectQuestions()
     /// When the pending timer fires; nil if not set.
     private var timerAt: Instant?
     /// The ledger's fingerprint when `questions` were last checked.
@@ -105,10 +105,10 @@ struct Confirmations: Sendable {
         for peer in wait.peers.prefix(wait.asked) where peer.state == .silent {
             effects.send(writer.bytes, to: peer.member.address, as: .broadcast)
         }
-        for errand in errands.next(for: wait.peers.prefix(wait.asked), isRepeated: isRepeated) {
+        for indirectQuestion in indirectQuestions.next(for: wait.peers.prefix(wait.asked), isRepeated: isRepeated) {
             var writer = envelope.writer(capacity: 64)
-            writer.write(.errand, by: errand.asked, question)
-            effects.send(writer.bytes, to: errand.messenger, as: .broadcast)
+            writer.write(.indirectQuestion, by: indirectQuestion.asked, question)
+            effects.send(writer.bytes, to: indirectQuestion.forwarder, as: .broadcast)
         }
     }
 
@@ -156,7 +156,7 @@ struct Confirmations: Sendable {
             writer.write(.confirmation, by: actor, list)
             return effects.send(writer.bytes, to: asker.address, as: .broadcast)
         }
-        errands.heard(actor, isDirect: list.address == configuration.address)
+        indirectQuestions.heard(actor, isDirect: list.address == configuration.address)
         for index in waits.indices.reversed() where list.versions.contains(waits[index].request.version) {
             guard let peer = waits[index].peers.firstIndex(where: { $0.member.actor == actor }) else { continue }
             guard waits[index].peers[peer].state != .confirmed else { continue }

@@ -1,4 +1,4 @@
-/// The effects that `Confirmations` and `Conditions` can ask for. They write to the node's `Effects` through this protocol, so that they do
+/// The effects that `Confirmations` and `HealthGossip` can ask for. They write to the node's `Effects` through this protocol, so that they do
 /// not depend on `Effect`, whose timers name every state machine and the node itself.
 protocol EffectSink {
     /// Sends a reliable message and counts its bytes.

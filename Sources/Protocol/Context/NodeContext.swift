@@ -5,7 +5,7 @@ struct NodeContext {
     /// As a collection: alive and suspected members, this node included, ascending by actor.
     var members: MemberTable
     var ledger: VersionLedger
-    var intake: Intake
+    var applyQueue: ApplyQueue
     /// Indexed by the attributes index of an entry of `members`.
     var traits = [MemberTraits()]
 
@@ -16,7 +16,7 @@ struct NodeContext {
     func features(of actor: ActorID) -> MemberFeatures { members.place(of: actor).map { traits(at: $0).features } ?? [] }
 
     /// True if the chunk is stored or in the apply queue.
-    func isKnown(_ id: ChunkID) -> Bool { ledger.contains(id) || intake.contains(id) }
+    func isKnown(_ id: ChunkID) -> Bool { ledger.contains(id) || applyQueue.contains(id) }
 
     /// The member of that actor, if it is alive or suspected.
     func member(_ actor: ActorID) -> MemberRecord? { members.member(actor) }

@@ -1,5 +1,5 @@
-/// A bidirectional stream. The node numbers the ones that it opens upwards from zero with `initiator == .node`;
-/// the engine numbers those that peers open, with `initiator == .peer`.
+/// Identifies a sync session, which is a bidirectional stream. The node numbers the sessions that it opens from zero, with `initiator ==
+/// .node`. The engine numbers those that peers open, with `initiator == .peer`.
 public struct SessionID: Hashable, Sendable, Comparable {
     public enum Initiator: UInt8, Hashable, Sendable { case node, peer }
     public let initiator: Initiator

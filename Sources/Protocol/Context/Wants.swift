@@ -5,7 +5,7 @@ extension ReadRequest.Want {
         }
     }
 
-    /// The versions that it is about.
+    /// The versions that the want covers.
     var versions: ClosedRange<UInt64> {
         switch self {
         case .versions(_, let versions): versions

@@ -21,7 +21,7 @@ struct AttributePool: Sendable {
     private static let comparedValues = 32
 
     /// A fast path for clusters with few distinct attributes: retains an existing value with these bytes. If it returns nil, call `retain`.
-    mutating func takeKnown(_ bytes: ArraySlice<UInt8>) -> Index? {
+    mutating func retainKnown(_ bytes: ArraySlice<UInt8>) -> Index? {
         guard !bytes.isEmpty, values.count <= Self.comparedValues, let index = values.firstIndex(where: { $0.isSame(as: bytes) }) else {
             return nil
         }
@@ -30,7 +30,7 @@ struct AttributePool: Sendable {
     }
 
     /// Adds a reference to these attributes.
-    mutating func take(_ attributes: MemberAttributes) -> Index {
+    mutating func retain(_ attributes: MemberAttributes) -> Index {
         guard !attributes.isEmpty else { return 0 }
         if let place = places[attributes] {
             uses[Int(place)] += 1
@@ -55,7 +55,7 @@ struct AttributePool: Sendable {
     }
 
     /// Removes a reference.
-    mutating func giveBack(_ index: Index) {
+    mutating func release(_ index: Index) {
         guard index != 0 else { return }
         uses[Int(index)] -= 1
         guard uses[Int(index)] == 0 else { return }
@@ -66,7 +66,7 @@ struct AttributePool: Sendable {
 }
 
 extension MemberAttributes {
-    /// A hash; 0 of none.
+    /// A hash of the attributes; 0 if they are empty.
     var digest: UInt64 {
         guard !isEmpty else { return 0 }
         var hasher = Fingerprint.Hasher(seed: 0x6174_7472_6962)

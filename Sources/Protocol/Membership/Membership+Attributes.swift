@@ -8,7 +8,7 @@ extension Membership {
     /// Records the attributes in a claim about the known run of a member. If two versions conflict, the greater bytes win, so that all
     /// nodes agree until the member refutes them.
     mutating func learnAttributes(
-        _ claim: MemberClaim, of place: MemberTable.Place, isNews: Bool, now: Instant, into outputs: inout [Output]
+        _ claim: MemberClaim, of place: MemberTable.Place, shouldGossip: Bool, now: Instant, into outputs: inout [Output]
     ) {
         guard !claim.attributes.isEmpty else { return }
         let entry = members[place]
@@ -17,20 +17,20 @@ extension Membership {
             let learned = sound(claim.attributes, into: &outputs)
         else { return }
         if entry.state.isPresent { attributesView -= Membership.attributesElement(entry.record, attributes[entry.attributes]) }
-        attributes.giveBack(entry.attributes)
-        members[place].attributes = attributes.take(learned)
+        attributes.release(entry.attributes)
+        members[place].attributes = attributes.retain(learned)
         clones.observe(learned, own: identity.record.actor)
-        unseen.note(place, isUrgent: false, now: now)
+        pendingChanges.note(place, isUrgent: false, now: now)
         if entry.state.isPresent {
             attributesView += Membership.attributesElement(entry.record, learned)
-            countBuild(entry.attributes, -1)
-            countBuild(members[place].attributes, 1)
+            countFeatures(entry.attributes, -1)
+            countFeatures(members[place].attributes, 1)
         }
         let goesByLinks = entry.state == .alive && noteArrival(place, now: now)
-        if isNews, !goesByLinks, saysAttributes(of: place) {
+        if shouldGossip, !goesByLinks, includesAttributes(of: place) {
             spread(place, now: now, into: &outputs)
         } else {
-            updates.resize(place, attributes: attributesInNews(about: place))
+            updates.resize(place, attributes: attributeBytesInUpdate(about: place))
         }
     }
 
@@ -39,13 +39,13 @@ extension Membership {
         of entry: inout MemberTable.Entry, by claim: MemberClaim, isKnown: Bool, into outputs: inout [Output]
     ) {
         guard !isKnown || entry.record.generation != claim.record.generation else { return }
-        attributes.giveBack(entry.attributes)
-        if let known = attributes.takeKnown(claim.attributes) {
+        attributes.release(entry.attributes)
+        if let known = attributes.retainKnown(claim.attributes) {
             entry.attributes = known
             return clones.observe(attributes[known], own: identity.record.actor)
         }
         let learned = sound(claim.attributes, into: &outputs) ?? MemberAttributes()
-        entry.attributes = attributes.take(learned)
+        entry.attributes = attributes.retain(learned)
         clones.observe(learned, own: identity.record.actor)
     }
 
@@ -66,15 +66,15 @@ extension Membership {
     func life(of actor: ActorID) -> MemberLife? { members.place(of: actor).flatMap { attributes[members[$0].attributes].life } }
 
     /// The number of bytes that attributes add to the gossip update about a member.
-    func attributesInNews(about place: MemberTable.Place) -> Int {
-        guard saysAttributes(of: place) else { return 0 }
+    func attributeBytesInUpdate(about place: MemberTable.Place) -> Int {
+        guard includesAttributes(of: place) else { return 0 }
         let count = (place == MemberTable.own ? identity.attributes : attributes[members[place].attributes]).bytes.count
         // Add their length prefix, and a second byte for the record's length.
         return count == 0 ? 0 : count + varintSize(UInt64(count)) + 1
     }
 
     /// True while the member is new to the cluster: it has not refuted anything yet.
-    private func saysAttributes(of place: MemberTable.Place) -> Bool {
+    private func includesAttributes(of place: MemberTable.Place) -> Bool {
         guard hasRoomForAttributes else { return false }
         if place == MemberTable.own { return identity.state == .alive && identity.incarnation == 0 }
         return members[place].state == .alive && members[place].incarnation == 0

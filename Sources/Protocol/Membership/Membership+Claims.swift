@@ -17,10 +17,10 @@ extension Membership {
             // The sender of the first list is already gossiping its members. Gossiping them here too helps when many nodes join together,
             // but only while there is no backlog.
             let isSpread = hasBacklog && wholesale && sender == firstInformant
-            return adopt(claim, at: nil, isNews: !isSpread, now: now, into: &outputs)
+            return adopt(claim, at: nil, shouldGossip: !isSpread, now: now, into: &outputs)
         }
         guard place != MemberTable.own else { return learnAboutSelf(claim, now: now, into: &outputs) }
-        learnAttributes(claim, of: place, isNews: !wholesale, now: now, into: &outputs)
+        learnAttributes(claim, of: place, shouldGossip: !wholesale, now: now, into: &outputs)
         let present = members[place].precedence
         if claim.precedence == present {
             if claim.state == .suspect, confirm(claim.record.actor, by: claim.marks, now: now, into: &outputs) { return }
@@ -66,7 +66,7 @@ extension Membership {
     /// Accepts a claim about another member. The claim must take precedence over the entry at `place`, which is nil if the member is not
     /// tracked.
     mutating func adopt(
-        _ claim: MemberClaim, at place: MemberTable.Place?, isNews: Bool = true, now: Instant, into outputs: inout [Output]
+        _ claim: MemberClaim, at place: MemberTable.Place?, shouldGossip: Bool = true, now: Instant, into outputs: inout [Output]
     ) {
         let former = place.map { members[$0] }
         let wasPresent = former?.state.isPresent ?? false
@@ -74,7 +74,7 @@ extension Membership {
         if wasPresent, let former {
             view -= Membership.viewElement(former.record, incarnation: former.incarnation)
             attributesView -= Membership.attributesElement(former.record, attributes[former.attributes])
-            countBuild(former.attributes, -1)
+            countFeatures(former.attributes, -1)
         }
         if isPresent { view += Membership.viewElement(claim.record, incarnation: claim.incarnation) }
         var entry = former ?? MemberTable.Entry(record: claim.record, state: claim.state, incarnation: claim.incarnation)
@@ -89,10 +89,10 @@ extension Membership {
         entry.state = claim.state
         if isPresent {
             attributesView += Membership.attributesElement(entry.record, attributes[entry.attributes])
-            countBuild(entry.attributes, 1)
+            countFeatures(entry.attributes, 1)
         }
         // A refutation must reach every node that saw the suspicion, and in time.
-        let isObjection = former?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
+        let isRefutation = former?.state == .suspect && suspicions[claim.record.actor]?.isPrivate == false
         let known: MemberTable.Place
         if let place {
             known = place
@@ -108,15 +108,15 @@ extension Membership {
         } else if former?.state == .suspect {
             suspicions.end(claim.record.actor)
         }
-        unseen.note(known, isUrgent: wasPresent != isPresent, now: now)
+        pendingChanges.note(known, isUrgent: wasPresent != isPresent, now: now)
         notify(claim, over: former, into: &outputs)
         let staysAlive = claim.state == .alive && wasPresent && former?.record == claim.record
-        if staysAlive, isObjection { prober.noteRefutation(now: now) }
+        if staysAlive, isRefutation { prober.noteRefutation(now: now) }
         // Slow members fall behind and recover at the same time. That must not count as a join storm, whose links would overload the
         // remaining members.
-        let isOfPace = staysAlive && (Pace.saysBehind(claim.incarnation) || Pace.saysBehind(former?.incarnation ?? 0))
-        let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isObjection
-        if isNews, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
+        let isOfPace = staysAlive && (Pace.indicatesBehind(claim.incarnation) || Pace.indicatesBehind(former?.incarnation ?? 0))
+        let goesByLinks = claim.state == .alive && !isOfPace && noteArrival(known, now: now) && !isRefutation
+        if shouldGossip, !goesByLinks { spread(known, now: now, into: &outputs) } else if former != nil { updates.remove(known) }
     }
 
     private func notify(_ claim: MemberClaim, over former: MemberTable.Entry?, into outputs: inout [Output]) {
@@ -167,7 +167,7 @@ extension Membership {
         // A false suspicion suggests that this node is too slow.
         if claim.state > .alive { prober.adjustLocalHealth(by: 1) }
         changeIdentity(generation: generation, incarnation: incarnation)
-        unseen.note(MemberTable.own, isUrgent: false, now: now)
+        pendingChanges.note(MemberTable.own, isUrgent: false, now: now)
         outputs.append(.notify(.refuted(incarnation: incarnation)))
         spread(MemberTable.own, now: now, into: &outputs)
     }
@@ -177,7 +177,7 @@ extension Membership {
         attributesView -= Membership.attributesElement(identity.record, identity.attributes)
         if generation != identity.record.generation {
             isIntroducing = true
-            crowd.links = []
+            joinStorm.links = []
         }
         identity.record.generation = generation
         identity.record.address = address ?? identity.record.address
@@ -198,8 +198,8 @@ extension Membership {
         for place in forgotten {
             updates.remove(place)
             self.goneSince[members[place].record.actor] = nil
-            unseen.noteForgotten(members[place].record.actor, now: now)
-            attributes.giveBack(members[place].attributes)
+            pendingChanges.noteForgotten(members[place].record.actor, now: now)
+            attributes.release(members[place].attributes)
             members[place].attributes = 0
         }
         discovery.forgetPersisted(after: configuration.forgetDownAfter, now: now)

@@ -7,15 +7,15 @@ extension Membership {
     /// The maximum number of present members that are questioned because one list reports them as down. After a long partition each side
     /// reports the whole other side as down, in hundreds of concurrent comparisons. Each comparison questions a few members, and their
     /// refutations reach all nodes.
-    static let doubtsAtOnce = 64
+    static let questionedLimit = 64
     /// How long a node that has requested a list waits before it asks another peer.
-    private static let listPatience = Duration.seconds(1)
+    private static let listTimeout = Duration.seconds(1)
 
     /// True if this node supports packed lists and all its keys fit in one message.
     var hasPackedLists: Bool { isPacking && 5 * members.count + 2_048 <= limits.messageBytes }
 
     /// True if sending a member the differences instead of the list is both possible and worthwhile.
-    func tellsDifferences(to peer: MemberRecord) -> Bool {
+    func canReconcile(to peer: MemberRecord) -> Bool {
         guard members.remembered > Self.smallCluster, hasPackedLists, let place = members.place(of: peer.actor) else { return false }
         return members[place].record == peer && readsPackedLists(place)
     }
@@ -39,7 +39,7 @@ extension Membership {
 
     /// Starts reconciling the member list with a peer's.
     mutating func reconcile(with peer: MemberRecord, link: ListDifference.Link = .none, now: Instant, into outputs: inout [Output]) {
-        crowd.awaited = (peer.actor, now + Self.listPatience)
+        joinStorm.awaited = (peer.actor, now + Self.listTimeout)
         let salt = UInt32(truncatingIfNeeded: gossipRandom.next())
         let hashes = hashes(salt: salt)
         if hashes.count <= Self.keysWithoutSummary {
@@ -51,7 +51,7 @@ extension Membership {
     }
 
     mutating func answer(_ summary: ListDifference.Summary, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
-        let link = crowd.linkReceived(summary.link, from: peer, among: members, now: now)
+        let link = joinStorm.linkReceived(summary.link, from: peer, among: members, now: now)
         let hashes = hashes(salt: summary.salt)
         let buckets = zip(ListDifference.sums(hashes, buckets: summary.sums.count), summary.sums).map { $0 != $1 }
         guard buckets.contains(true) else { return sendEntries([], to: peer, link: link, into: &outputs) }
@@ -61,7 +61,7 @@ extension Membership {
     }
 
     mutating func answer(_ theirs: ListDifference.Keys, of peer: MemberRecord, now: Instant, into outputs: inout [Output]) {
-        let link = crowd.linkReceived(theirs.link, from: peer, among: members, now: now)
+        let link = joinStorm.linkReceived(theirs.link, from: peer, among: members, now: now)
         var isKnown = [Bool](repeating: false, count: theirs.keys.count)
         var lacking: [MemberTable.Place] = []
         for (position, hash) in hashes(salt: theirs.salt).enumerated() {
@@ -74,7 +74,7 @@ extension Membership {
         }
         let wanted = zip(theirs.keys, isKnown).compactMap { $1 ? nil : $0 }
         if !lacking.isEmpty || !wanted.isEmpty { exchanges.hurry() }
-        if wanted.isEmpty, crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
+        if wanted.isEmpty, joinStorm.awaited?.peer == peer.actor { joinStorm.awaited = nil }
         sendEntries(lacking, to: peer, link: link, salt: theirs.salt, wanted: wanted, into: &outputs)
     }
 
@@ -82,8 +82,8 @@ extension Membership {
     mutating func learn(
         _ entries: ListDifference.Entries, and items: [MemberClaim], from peer: MemberRecord, now: Instant, into outputs: inout [Output]
     ) {
-        _ = crowd.linkReceived(entries.link, from: peer, among: members, now: now)
-        if crowd.awaited?.peer == peer.actor { crowd.awaited = nil }
+        _ = joinStorm.linkReceived(entries.link, from: peer, among: members, now: now)
+        if joinStorm.awaited?.peer == peer.actor { joinStorm.awaited = nil }
         // Departed members that the sender still considers present. Its keys cannot reveal this.
         var gone: [MemberTable.Place] = []
         var doubts = 0
@@ -95,7 +95,7 @@ extension Membership {
                 let known = members[place].precedence
                 if !known.state.isPresent, claim.state.isPresent, known > claim.precedence { gone.append(place) }
                 if known.state.isPresent, claim.state == .down {
-                    if doubts < Self.doubtsAtOnce, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { doubts += 1 }
+                    if doubts < Self.questionedLimit, question(claim, at: place, by: peer.actor, now: now, into: &outputs) { doubts += 1 }
                     continue
                 }
             }
@@ -115,8 +115,8 @@ extension Membership {
     /// Selects all members that have left, and up to `questionedLimit` of those that are down.
     private mutating func corrections(among gone: [MemberTable.Place]) -> [MemberTable.Place] {
         var down = gone.filter { members[$0].state == .down }
-        if down.count > Self.doubtsAtOnce { gossipRandom.shuffle(&down) }
-        return gone.filter { members[$0].state == .left } + down.prefix(Self.doubtsAtOnce)
+        if down.count > Self.questionedLimit { gossipRandom.shuffle(&down) }
+        return gone.filter { members[$0].state == .left } + down.prefix(Self.questionedLimit)
     }
 
     /// Handles a list that reports a present member as down. That may be long out of date, so this node asks the member directly and
@@ -128,7 +128,7 @@ extension Membership {
         claim.state = .suspect
         claim.marks = [MemberClaim.mark(of: sender)]
         guard claim.precedence > members[place].precedence else { return false }
-        adopt(claim, at: place, isNews: false, now: now, into: &outputs)
+        adopt(claim, at: place, shouldGossip: false, now: now, into: &outputs)
         suspicions.markPrivate(claim.record.actor)
         confront(with: claim, into: &outputs)
         return true

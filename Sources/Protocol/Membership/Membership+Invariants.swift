@@ -39,7 +39,7 @@ extension Membership {
         let others = places.filter { $0 != MemberTable.own }
         let silent = others.count(where: { members[$0].attributes == 0 })
         precondition(
-            silent == crowd.silentMembers && others.count(where: { !readsPackedLists($0) }) == silent + crowd.plainMembers,
+            silent == joinStorm.unknownMembers && others.count(where: { !readsPackedLists($0) }) == silent + joinStorm.legacyMembers,
             "the counts of old and unknown members must match the table")
     }
 
@@ -51,9 +51,9 @@ extension Membership {
         precondition(updates.count <= members.remembered, "pending updates must be about tracked members")
         precondition(members.remembered <= max(limits.members, 1), "the number of members exceeds its limit")
         precondition(relays.count <= limits.relayedProbes, "the number of relayed probes exceeds its limit")
-        precondition(crowd.links.count <= Crowd.childrenLimit + 1, "the number of links exceeds its limit")
-        precondition(crowd.arrivals.count <= Crowd.arrivalsLimit, "the number of pending arrivals exceeds its limit")
-        precondition(!crowd.isOn || isGossipScheduled || phase != .running, "a join storm must have a gossip timer")
+        precondition(joinStorm.links.count <= JoinStorm.childrenLimit + 1, "the number of links exceeds its limit")
+        precondition(joinStorm.arrivals.count <= JoinStorm.arrivalsLimit, "the number of pending arrivals exceeds its limit")
+        precondition(!joinStorm.isOn || isGossipScheduled || phase != .running, "a join storm must have a gossip timer")
         precondition((0...configuration.healthCap).contains(prober.localHealth), "the local health multiplier is out of range")
         precondition((identity.state == .left) == (phase == .left), "the node's state and phase must agree on whether it has left")
     }

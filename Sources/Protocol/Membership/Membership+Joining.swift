@@ -9,7 +9,7 @@ extension Membership {
         isGossipScheduled = false
         prober.restart(firstPeriodEnd: now + timingRandom.duration(in: .zero...configuration.probePeriod))
         exchanges.hurry()
-        unseen.note(MemberTable.own, isUrgent: true, now: now)
+        pendingChanges.note(MemberTable.own, isUrgent: true, now: now)
         outputs.append(.schedule(.probe(life: life), at: prober.periodEnd))
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         outputs.append(.schedule(.forget(life: life), at: now + forgetPeriod))
@@ -82,7 +82,7 @@ extension Membership {
     mutating func exchange(now: Instant, into outputs: inout [Output]) {
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         isIntroducing = false
-        let isChurning = hasBacklog || crowd.isLively(now)
+        let isChurning = hasBacklog || joinStorm.isLively(now)
         guard exchanges.tick(isChurning: isChurning), !chaos.point(.exchangeSkipped), let peer = pick(1).first else { return }
         exchanges.compared()
         send(.compare(view, attributes: attributesView), to: peer.address, reliably: true, into: &outputs)
@@ -107,7 +107,7 @@ extension Membership {
         }
         identity.state = .left
         phase = .left
-        unseen.note(MemberTable.own, isUrgent: true, now: now)
+        pendingChanges.note(MemberTable.own, isUrgent: true, now: now)
         outputs.append(.notify(.left))
     }
 

@@ -3,7 +3,7 @@ extension Membership {
     /// In a small cluster, a gossip storm ends before any node falls far behind.
     var isLarge: Bool { members.count > Self.smallCluster }
 
-    var isBehind: Bool { isLarge && Pace.saysBehind(identity.incarnation) }
+    var isBehind: Bool { isLarge && Pace.indicatesBehind(identity.incarnation) }
 
     /// The incarnation with which to refute a claim that has `incarnation`.
     func incarnation(after incarnation: UInt64) -> UInt64 {
@@ -18,7 +18,7 @@ extension Membership {
     mutating func updatePaceAtGossip(now: Instant, into outputs: inout [Output]) {
         let isLate = pace.gossipRoundStarted(now: now, gossipPeriod: configuration.gossipPeriod)
         // Every node is busy while a cluster forms, so that does not count.
-        guard isLate, isLarge, !isBehind, !crowd.isOn, !isIntroducing else { return }
+        guard isLate, isLarge, !isBehind, !joinStorm.isOn, !isIntroducing else { return }
         pace.fallBehind()
         advertisePace(now: now, into: &outputs)
     }
@@ -34,7 +34,7 @@ extension Membership {
     /// uniform if all members are behind.
     mutating func drawPosition() -> Int {
         let position = gossipRandom.below(members.count)
-        guard isLarge, Pace.saysBehind(members[members.place(at: position)].incarnation), gossipRandom.below(Pace.share) > 0 else {
+        guard isLarge, Pace.indicatesBehind(members[members.place(at: position)].incarnation), gossipRandom.below(Pace.share) > 0 else {
             return position
         }
         return gossipRandom.below(members.count)

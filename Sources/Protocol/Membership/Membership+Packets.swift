@@ -27,9 +27,9 @@ extension Membership {
         }
         prober.receivedPacket(from: sender)
         learn(present, by: sender, wholesale: false, now: now, into: &outputs)
-        tellIfReplaced(packet.sender, into: &outputs)
+        notifyIfCloned(packet.sender, into: &outputs)
         let incarnation = identity.incarnation
-        if isPacking { crowd.informant = members.place(of: sender) ?? MemberTable.own }
+        if isPacking { joinStorm.informant = members.place(of: sender) ?? MemberTable.own }
         if case .entries(let entries) = packet.body {
             if firstInformant == nil { firstInformant = sender }
             learn(entries, and: packet.claims, from: packet.sender, now: now, into: &outputs)
@@ -38,13 +38,13 @@ extension Membership {
             if case .list = packet.body { isList = true }
             if isList, firstInformant == nil { firstInformant = sender }
             let places = members.places(of: packet.claims)
-            let isStale = !isList && comesFromAfar(packet)
+            let isStale = !isList && isFromOldPartition(packet)
             for (claim, place) in zip(packet.claims, places) {
                 if isStale, place != MemberTable.own, claim.state == .suspect || claim.state == .down { continue }
                 learn(claim, about: place, by: sender, wholesale: isList, now: now, into: &outputs)
             }
         }
-        weighArrivals(now: now, into: &outputs)
+        checkForJoinStorm(now: now, into: &outputs)
         answer(packet, reliably: reliably, now: now, into: &outputs)
         if case .announce = packet.body, source != packet.sender.address { noteMisplaced(packet.sender, at: source) }
         // The accuser must receive the refutation even if the gossip is lost.
@@ -53,7 +53,7 @@ extension Membership {
 
     /// True if a packet's sender is down here, or the packet predates the sender's last refutation. When a partition heals, messages that
     /// were queued all along arrive and accuse every member on this side. In a large cluster, gossiping those claims would cause a storm.
-    private func comesFromAfar(_ packet: MembershipPacket) -> Bool {
+    private func isFromOldPartition(_ packet: MembershipPacket) -> Bool {
         guard members.remembered > Self.smallCluster, !packet.claims.isEmpty, let place = members.place(of: packet.sender.actor) else {
             return false
         }
@@ -67,7 +67,7 @@ extension Membership {
         case .ping(let sequence, let target, let digest):
             outputs.append(.digestHeard(from: sender.actor, digest))
             // A node that has taken over another member's address must not acknowledge pings for that member.
-            guard target == identity.record.actor else { return tellIfDown(sender, into: &outputs) }
+            guard target == identity.record.actor else { return notifyIfDown(sender, into: &outputs) }
             if chaos.point(.answerWithheld) { return }
             let body = MembershipPacket.Body.acknowledgement(sequence: sequence, subject: target, digest: self.digest)
             let isIntroduction = !packet.attributes.isEmpty
@@ -75,46 +75,46 @@ extension Membership {
         case .acknowledgement(let sequence, let subject, let digest):
             outputs.append(.digestHeard(from: sender.actor, digest))
             acknowledged(sequence, subject: subject, by: sender.actor, reliably: reliably, now: now, into: &outputs)
-            tellIfDown(sender, into: &outputs)
-        case .pingRequest(let sequence, let target, let address, let patience):
-            relay(sequence, to: target, at: address, for: sender, patience: patience, now: now, into: &outputs)
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
+        case .pingRequest(let sequence, let target, let address, let timeout):
+            relay(sequence, to: target, at: address, for: sender, timeout: timeout, now: now, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .negativeAcknowledgement(let sequence):
             prober.negativelyAcknowledge(sequence)
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .gossip:
-            offerLink(to: sender, whoTold: packet.claims, into: &outputs)
-            tellIfDown(sender, into: &outputs)
+            offerLink(to: sender, gossiping: packet.claims, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .announce:
             // Trust the packet's own attributes: an older release restored with its database has the same generation as the newer one had.
             let isPacking = (try? MemberAttributes(bytes: packet.attributes))?.features.contains(.packedLists) ?? false
-            if isPacking, tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
+            if isPacking, canReconcile(to: sender) { return offer(to: sender, isJoinStorm: false, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: false, withAttributes: true, into: &outputs)
         case .compare(let theirs, let attributes):
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
-            guard theirs != view || knowsOthers else { return tellIfDown(sender, into: &outputs) }
+            guard theirs != view || knowsOthers else { return notifyIfDown(sender, into: &outputs) }
             exchanges.hurry()
-            if attributes != nil, tellsDifferences(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
+            if attributes != nil, canReconcile(to: sender) { return reconcile(with: sender, now: now, into: &outputs) }
             sendList(to: sender.address, wantsAnswer: true, withAttributes: knowsOthers, into: &outputs)
         case .list(let wantsAnswer, let attributes):
-            guard wantsAnswer else { return tellIfDown(sender, into: &outputs) }
+            guard wantsAnswer else { return notifyIfDown(sender, into: &outputs) }
             exchanges.hurry()
-            if tellsDifferences(to: sender) { return offer(to: sender, isCrowd: false, into: &outputs) }
+            if canReconcile(to: sender) { return offer(to: sender, isJoinStorm: false, into: &outputs) }
             let knowsOthers = attributes.map { $0 != attributesView } ?? false
             sendList(to: sender.address, wantsAnswer: false, withAttributes: knowsOthers, into: &outputs)
-        case .offer(let isCrowd):
-            offered(by: sender, isCrowd: isCrowd, naming: packet.claims, now: now, into: &outputs)
+        case .offer(let isJoinStorm):
+            offered(by: sender, isJoinStorm: isJoinStorm, naming: packet.claims, now: now, into: &outputs)
         case .summary(let summary):
             answer(summary, of: sender, now: now, into: &outputs)
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .keys(let keys):
             answer(keys, of: sender, now: now, into: &outputs)
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .entries:
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         case .unknown:
             outputs.append(.measure(.skipped(.membership)))
-            tellIfDown(sender, into: &outputs)
+            notifyIfDown(sender, into: &outputs)
         }
     }
 
@@ -126,14 +126,14 @@ extension Membership {
     }
 
     /// Tells a sender that is considered down about it, so that it can refute the claim.
-    private mutating func tellIfDown(_ sender: MemberRecord, into outputs: inout [Output]) {
+    private mutating func notifyIfDown(_ sender: MemberRecord, into outputs: inout [Output]) {
         guard !members.departed.isEmpty, let place = members.place(of: sender.actor), members[place].state == .down else { return }
         send(.gossip, to: sender.address, about: place, into: &outputs)
     }
 
     /// Tells a sender that the cluster knows its actor at another address, with the same or a newer generation, which means that its
     /// database has a clone. List comparisons do not reveal this while the generations are equal, because they ignore addresses.
-    private mutating func tellIfReplaced(_ sender: MemberRecord, into outputs: inout [Output]) {
+    private mutating func notifyIfCloned(_ sender: MemberRecord, into outputs: inout [Output]) {
         guard let place = members.place(of: sender.actor) else { return }
         let known = members[place].record
         guard known.generation >= sender.generation, known.address != sender.address else { return }
@@ -160,13 +160,13 @@ extension Membership {
     ) {
         let budget = max(256, limits.datagramBytes, bulk)
         let expected = MembershipPacket.headBytes + min(updates.bytes, budget)
-        let saysAttributes = (introducing || isIntroducing) && (reliably || hasRoomForAttributes)
-        var writer = packet(body, withAttributes: saysAttributes, capacity: min(expected, budget))
+        let includesAttributes = (introducing || isIntroducing) && (reliably || hasRoomForAttributes)
+        var writer = packet(body, withAttributes: includesAttributes, capacity: min(expected, budget))
         if let subject, state(of: subject) != .alive { claim(about: subject).write(to: &writer) }
         if !updates.isEmpty, !chaos.point(.newsHeldBack) {
             let room = budget - (writer.count - prefix.count)
-            for news in updates.take(bytes: room, limit: transmissionLimit, tellings: tellingLimit) where news.place != subject {
-                claim(about: news.place, withAttributes: news.hasAttributes).write(to: &writer)
+            for update in updates.take(bytes: room, limit: transmissionLimit, withAttributes: attributeTransmissionLimit) where update.place != subject {
+                claim(about: update.place, withAttributes: update.hasAttributes).write(to: &writer)
             }
         }
         emit(writer.bytes, to: address, reliably: reliably, into: &outputs)
@@ -215,7 +215,7 @@ extension Membership {
     /// How many transmissions carry a new member's attributes. The first log2(n) reach nearly all nodes; the rest guard against loss and
     /// serve latecomers, and list comparisons cover those cases. A node that has just started always includes them: it may be in a join
     /// storm without knowing it, and a member without attributes would cross every link twice.
-    private var tellingLimit: Int { isPacking && isIntroducing ? transmissionLimit : (transmissionLimit + 2) / 3 }
+    private var attributeTransmissionLimit: Int { isPacking && isIntroducing ? transmissionLimit : (transmissionLimit + 2) / 3 }
 
     /// How many transmissions it counts as when a pending update is heard from a peer. Hearing it a few times shows that nearly all nodes
     /// have it; list comparisons reach the rest.
@@ -223,7 +223,7 @@ extension Membership {
 
     /// Queues an update about a member. It is piggybacked on the next packets and sent in gossip rounds.
     mutating func spread(_ place: MemberTable.Place, now: Instant, into outputs: inout [Output]) {
-        updates.add(place, size: claim(about: place).encodedSize, attributes: attributesInNews(about: place))
+        updates.add(place, size: claim(about: place).encodedSize, attributes: attributeBytesInUpdate(about: place))
         scheduleGossip(now: now, into: &outputs)
     }
 
@@ -242,8 +242,8 @@ extension Membership {
 
     /// True if some update justifies dedicated packets. In a large cluster the first transmissions reach all but a few nodes in a million.
     /// The remaining ones are piggybacked on probes, which costs no extra event and reaches the members that are behind.
-    private var hasFreshNews: Bool {
-        isLarge && !hasBacklog ? updates.hasNews(sentLessThan: eagerLimit) : !updates.isEmpty
+    private var hasFreshUpdates: Bool {
+        isLarge && !hasBacklog ? updates.hasUpdate(sentLessThan: eagerLimit) : !updates.isEmpty
     }
 
     /// True if more updates are pending than fit in two datagrams, as after many joins or departures.
@@ -253,7 +253,7 @@ extension Membership {
         updatePaceAtGossip(now: now, into: &outputs)
         isGossipScheduled = false
         if chaos.point(.gossipLate) { return scheduleGossip(at: now + configuration.gossipPeriod, into: &outputs) }
-        tendCrowd(now: now, into: &outputs)
+        maintainJoinStorm(now: now, into: &outputs)
         let peers = pick(configuration.gossipFanout)
         // A node without peers drops its updates, because a joining node gets the whole list.
         if peers.isEmpty { updates.removeAll() }
@@ -261,12 +261,12 @@ extension Membership {
         // from peers in the meantime still count.
         let isBacklog = hasBacklog
         let bulk = isBacklog ? min(configuration.listMessageBytes, limits.messageBytes, updates.bytes) / 4 : 0
-        for peer in peers where hasFreshNews {
+        for peer in peers where hasFreshUpdates {
             send(.gossip, to: peer.address, reliably: isBacklog, bulk: bulk, into: &outputs)
         }
-        guard !isGossipScheduled, hasFreshNews || crowd.isOn || crowd.isAsking else { return }
+        guard !isGossipScheduled, hasFreshUpdates || joinStorm.isOn || joinStorm.isAsking else { return }
         // A node that is behind leaves most gossip to others, except for updates about itself.
-        let isResting = isBehind && !crowd.isOn && !updates.contains(MemberTable.own)
+        let isResting = isBehind && !joinStorm.isOn && !updates.contains(MemberTable.own)
         scheduleGossip(at: now + configuration.gossipPeriod * (isResting ? 3 : 1), into: &outputs)
     }
 

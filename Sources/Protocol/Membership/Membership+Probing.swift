@@ -34,10 +34,10 @@ extension Membership {
         // This node is so late that indirect probes have no time to finish. One lost datagram must not cause a suspicion.
         if isLarge, probe.deadline - now < configuration.probePeriod / 4 { return prober.postpone(probe) }
         // About a dozen members probe a suspect at the same time. If it is merely slow, every ping delays its refutation.
-        let isOverloaded = isLarge && (members[place].state == .suspect || Pace.saysBehind(members[place].incarnation))
+        let isOverloaded = isLarge && (members[place].state == .suspect || Pace.indicatesBehind(members[place].incarnation))
         let helpers = pick(min(configuration.indirectProbes, isOverloaded ? 1 : .max), except: target.actor, suspects: false)
         let body = MembershipPacket.Body.pingRequest(
-            sequence: sequence, target: target.actor, address: target.address, patience: probe.deadline - now)
+            sequence: sequence, target: target.actor, address: target.address, timeout: probe.deadline - now)
         for helper in helpers { send(body, to: helper.address, into: &outputs) }
         ping(probe, at: place, reliably: true, into: &outputs)
         prober.askedHelpers(helpers.count, for: sequence)
@@ -64,7 +64,7 @@ extension Membership {
         let current = RoundTripClass.next(after: previous, mean: members[place].roundTrip.smoothed ?? roundTrip)
         guard current != previous else { return }
         members[place].roundTripClass = current
-        unseen.note(place, isUrgent: false, now: now)
+        pendingChanges.note(place, isUrgent: false, now: now)
     }
 
     private mutating func probeFailed(_ probe: Probe, now: Instant, into outputs: inout [Output]) {
@@ -79,7 +79,7 @@ extension Membership {
 
     /// Pings `target` on behalf of `requester`.
     mutating func relay(
-        _ sequence: UInt64, to target: ActorID, at address: Address, for requester: MemberRecord, patience: Duration,
+        _ sequence: UInt64, to target: ActorID, at address: Address, for requester: MemberRecord, timeout: Duration,
         now: Instant, into outputs: inout [Output]
     ) {
         if target == identity.record.actor {
@@ -90,7 +90,7 @@ extension Membership {
             return send(.negativeAcknowledgement(sequence: sequence), to: requester.address, into: &outputs)
         }
         let own = prober.nextSequence()
-        let wait = relays.start(own, of: target, for: .init(address: requester.address, sequence: sequence), requesterTimeout: patience)
+        let wait = relays.start(own, of: target, for: .init(address: requester.address, sequence: sequence), requesterTimeout: timeout)
         outputs.append(.schedule(.relayTimeout(sequence: own), at: now + wait))
         send(.ping(sequence: own, target: target, digest: digest), to: address, about: target, into: &outputs)
     }

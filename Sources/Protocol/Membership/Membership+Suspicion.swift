@@ -4,7 +4,7 @@ extension Membership {
     var suspicionTimeout: SuspicionTimeout { SuspicionTimeout(configuration, members: members.count, hasBacklog: hasBacklog) }
 
     mutating func beginSuspicion(of actor: ActorID, by marks: SuspicionMarks, now: Instant, into outputs: inout [Output]) {
-        let isSlow = isLarge && members.place(of: actor).map { Pace.saysBehind(members[$0].incarnation) } ?? false
+        let isSlow = isLarge && members.place(of: actor).map { Pace.indicatesBehind(members[$0].incarnation) } ?? false
         let timeout = suspicionTimeout
         let deadline = suspicions.begin(actor, marks: marks, stretch: isSlow ? Pace.stretch : 1, timeout: timeout, now: now)
         // The shared timer is set to the earliest possible deadline, so that confirmations need no further timers.
@@ -55,7 +55,7 @@ extension Membership {
     mutating func offerSecondOpinion(on claim: MemberClaim, by sender: ActorID) {
         guard bitWidth(members.count) > 7, !hasBacklog, claim.marks == [MemberClaim.mark(of: sender)] else { return }
         // A member that is behind acknowledges late, and further probes would delay it more.
-        if Pace.saysBehind(claim.incarnation) { return }
+        if Pace.indicatesBehind(claim.incarnation) { return }
         prober.secondOpinion = claim.record.actor
     }
 

@@ -83,7 +83,7 @@ public struct Membership {
     var updates = UpdateQueue()
     /// A digest of the present members' identities and incarnations. It is equal for equal lists.
     var view: Fingerprint
-    var unseen = UnseenMembers()
+    var pendingChanges = PendingMemberChanges()
     /// The other members' attributes.
     var attributes = AttributePool()
     /// A digest of the present members' attributes.
@@ -92,7 +92,7 @@ public struct Membership {
     var isIntroducing = true
     /// True if this node advertises support for packed lists.
     let isPacking: Bool
-    var crowd = Crowd()
+    var joinStorm = JoinStorm()
 
     var prober: Prober
     var relays = RelayedProbes()
@@ -141,7 +141,7 @@ public struct Membership {
         configuration: MembershipConfiguration, identity: MemberRecord, attributes: MemberAttributes = .init(), cluster: UInt16,
         bootstrap: [Address], known: [MemberRecord], limits: Limits, prefix: [UInt8] = [], random: Random
     ) {
-        self.configuration = configuration.sane
+        self.configuration = configuration.validated
         self.identity = Member(record: identity, incarnation: 0, state: .alive, attributes: attributes)
         isPacking = attributes.features.contains(.packedLists)
         self.limits = limits
@@ -154,7 +154,7 @@ public struct Membership {
         gossipRandom = random.fork("gossip")
         timingRandom = random.fork("timing")
         // A random first sequence number keeps acknowledgements meant for an earlier run from matching this run's probes.
-        prober = Prober(configuration: configuration.sane, lastSequence: timingRandom.next() >> 32, random: random.fork("probe"))
+        prober = Prober(configuration: configuration.validated, lastSequence: timingRandom.next() >> 32, random: random.fork("probe"))
     }
 
     /// Creates the state machine for a member without attributes.
@@ -229,7 +229,7 @@ public struct Membership {
 
     /// The pending update of the members table; nil if there is none or it can wait to be batched.
     mutating func takeChanges(now: Instant) -> MemberChanges? {
-        guard let (places, forgotten) = unseen.take(now: now) else { return nil }
+        guard let (places, forgotten) = pendingChanges.take(now: now) else { return nil }
         var changes = MemberChanges(forgotten: forgotten)
         changes.rows.reserveCapacity(places.count)
         for place in places {

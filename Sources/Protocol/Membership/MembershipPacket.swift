@@ -18,7 +18,7 @@ struct MembershipPacket: Hashable, Sendable {
         /// `subject` has acknowledged the ping with this number. It is the sender, or the member that the sender was asked to ping.
         case acknowledgement(sequence: UInt64, subject: ActorID, digest: Fingerprint)
         /// Asks the receiver to ping `target` on behalf of the sender, which waits for `timeout`.
-        case pingRequest(sequence: UInt64, target: ActorID, address: Address, patience: Duration)
+        case pingRequest(sequence: UInt64, target: ActorID, address: Address, timeout: Duration)
         /// The requested ping has not been acknowledged yet. This shows the requester that its own network works.
         case negativeAcknowledgement(sequence: UInt64)
         /// Carries only the claims.
@@ -31,7 +31,7 @@ struct MembershipPacket: Hashable, Sendable {
         /// The claims are a member list or part of one. The digest covers the attributes that the sender knows.
         case list(wantsAnswer: Bool, attributes: Fingerprint? = nil)
         /// The sender has a long list and invites the receiver to reconcile. With `isJoinStorm`, it also invites the receiver to link.
-        case offer(isCrowd: Bool)
+        case offer(isJoinStorm: Bool)
         /// The steps of `ListDifference`. Entries that are not alive travel as claims.
         case summary(ListDifference.Summary)
         case keys(ListDifference.Keys)
@@ -121,11 +121,11 @@ extension MembershipPacket.Body {
             writer.writeVarint(sequence)
             writer.write(actor)
             writer.write(digest)
-        case .pingRequest(let sequence, let target, let address, let patience):
+        case .pingRequest(let sequence, let target, let address, let timeout):
             writer.writeVarint(sequence)
             writer.write(target)
             writer.write(address)
-            writer.writeVarint(UInt64(max(0, patience.milliseconds)))
+            writer.writeVarint(UInt64(max(0, timeout.milliseconds)))
         case .negativeAcknowledgement(let sequence):
             writer.writeVarint(sequence)
         case .gossip, .announce, .unknown:
@@ -136,7 +136,7 @@ extension MembershipPacket.Body {
         case .list(let wantsAnswer, let attributes):
             writer.write(wantsAnswer ? 1 : 0 as UInt8)
             if let attributes { writer.write(attributes) }
-        case .offer(let isCrowd): writer.write(isCrowd ? 1 : 0 as UInt8)
+        case .offer(let isJoinStorm): writer.write(isJoinStorm ? 1 : 0 as UInt8)
         case .summary(let summary): writer.write(summary)
         case .keys(let keys): writer.write(keys)
         case .entries(let entries): writer.write(entries)
@@ -155,8 +155,8 @@ extension MembershipPacket.Body {
             let target = try record.readActor()
             let address = try MemberClaim.readAddress(from: &record)
             // An hour is far longer than any requester waits. The limit keeps time arithmetic from overflowing.
-            let patience = Duration.milliseconds(try record.readCount(limit: 3_600_000, of: "ping request timeout"))
-            self = .pingRequest(sequence: sequence, target: target, address: address, patience: patience)
+            let timeout = Duration.milliseconds(try record.readCount(limit: 3_600_000, of: "ping request timeout"))
+            self = .pingRequest(sequence: sequence, target: target, address: address, timeout: timeout)
         case .negativeAcknowledgement:
             self = .negativeAcknowledgement(sequence: try record.readVarint())
         case .gossip:
@@ -167,7 +167,7 @@ extension MembershipPacket.Body {
             self = .compare(try record.readFingerprint(), attributes: try? record.readFingerprint())
         case .list:
             self = .list(wantsAnswer: try record.readByte() != 0, attributes: try? record.readFingerprint())
-        case .offer: self = .offer(isCrowd: try record.readByte() != 0)
+        case .offer: self = .offer(isJoinStorm: try record.readByte() != 0)
         case .summary: self = .summary(try record.readListSummary())
         case .keys: self = .keys(try record.readListKeys())
         case .entries: self = .entries(try record.readListEntries())

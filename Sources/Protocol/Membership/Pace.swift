@@ -23,7 +23,7 @@ struct Pace: Sendable {
     /// Consecutive late gossip rounds. A single stall causes only one.
     private var lateRounds = 0
 
-    static func saysBehind(_ incarnation: UInt64) -> Bool { incarnation > 0 && incarnation % step == 0 }
+    static func indicatesBehind(_ incarnation: UInt64) -> Bool { incarnation > 0 && incarnation % step == 0 }
 
     /// The next incarnation of a member of a large cluster. It advertises whether this node is behind.
     func incarnation(after current: UInt64) -> UInt64 {

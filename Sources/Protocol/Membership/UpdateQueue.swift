@@ -40,7 +40,7 @@ struct UpdateQueue: Sendable {
     var isEmpty: Bool { count == 0 }
     func contains(_ place: Place) -> Bool { Int(place) < pending.count && pending[Int(place)].token != 0 }
 
-    func hasNews(sentLessThan times: Int) -> Bool {
+    func hasUpdate(sentLessThan times: Int) -> Bool {
         buckets.prefix(times).contains { $0.contains { pending[Int($0.place)].token == $0.token } }
     }
 
@@ -99,7 +99,7 @@ struct UpdateQueue: Sendable {
 
     /// Takes updates that fit in `capacity` bytes and counts one transmission for each. An update is dropped after `limit` transmissions,
     /// and its first `withAttributes` transmissions include the attributes.
-    mutating func take(bytes capacity: Int, limit: Int, tellings: Int = 0) -> [Taken] {
+    mutating func take(bytes capacity: Int, limit: Int, withAttributes: Int = 0) -> [Taken] {
         var taken: [Taken] = []
         var rest = capacity
         // Taken items move to the next bucket only after that bucket has been visited, so that none is taken twice.
@@ -109,18 +109,18 @@ struct UpdateQueue: Sendable {
         while sent < buckets.count, !isFull {
             var rising: [Item] = []
             while let item = buckets[sent].popLast() {
-                let news = pending[Int(item.place)]
-                guard news.token == item.token else {
+                let update = pending[Int(item.place)]
+                guard update.token == item.token else {
                     items -= 1
                     continue
                 }
-                guard sent + Int(news.heard) < limit else {
+                guard sent + Int(update.heard) < limit else {
                     items -= 1
                     finish(item.place)
                     continue
                 }
-                let added = sent < tellings ? Int(attributes[Int(item.place)]) : 0
-                let size = Int(news.size) + added
+                let added = sent < withAttributes ? Int(attributes[Int(item.place)]) : 0
+                let size = Int(update.size) + added
                 guard size <= rest else {
                     buckets[sent].append(item)
                     isFull = true
@@ -128,7 +128,7 @@ struct UpdateQueue: Sendable {
                 }
                 rest -= size
                 taken.append(Taken(place: item.place, hasAttributes: added > 0))
-                if sent + Int(news.heard) + 1 >= limit {
+                if sent + Int(update.heard) + 1 >= limit {
                     items -= 1
                     finish(item.place)
                 } else {

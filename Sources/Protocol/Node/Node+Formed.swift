@@ -23,12 +23,12 @@ extension Node {
         var room = configuration.limits.members - 1
         membership.members.reserve(min(members.count, configuration.limits.members))
         for member in members where member.actor != configuration.actor && room > 0 {
-            membership.adopt(member.claim, at: nil, isNews: false, now: now, into: &unheard)
+            membership.adopt(member.claim, at: nil, shouldGossip: false, now: now, into: &unheard)
             unheard.removeAll(keepingCapacity: true)
             room -= 1
         }
         // These members must not count towards a join storm.
-        membership.crowd.clearArrivals()
-        (membership.crowd.busyUntil, membership.crowd.learnt) = (.zero, 0)
+        membership.joinStorm.clearArrivals()
+        (membership.joinStorm.busyUntil, membership.joinStorm.learnt) = (.zero, 0)
     }
 }

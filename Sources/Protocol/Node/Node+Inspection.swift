@@ -26,14 +26,14 @@ extension Node {
     package var bootstrap: [Address] { membership.discovery.bootstrap }
 
     /// The received chunks and changes that have not been given to the store yet.
-    package var waitingForStore: (chunks: Int, changes: UInt64) { intake.queued }
+    package var waitingForStore: (chunks: Int, changes: UInt64) { applyQueue.queued }
 
     /// The open sessions, as client and as server.
     package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) }
 
     /// True if the node knows that a peer with this digest has nothing new, or has recorded that it must sync with that peer.
     package func hasNoted(_ digest: Fingerprint, of peer: ActorID) -> Bool {
-        sync.book.covers(digest) || sync.book.differences.contains { $0.actor == peer }
+        sync.peerDigests.covers(digest) || sync.peerDigests.differences.contains { $0.actor == peer }
     }
 
     /// The number of the next client session. A node that takes over another node's transport continues its numbering.
@@ -45,10 +45,10 @@ extension Node {
     /// The trees are computed per chunk and are not stored. This therefore gives a dummy chunk to a scratch state machine and reads what it
     /// would send.
     package func treePlace(now: Instant) -> TreePlace {
-        let context = NodeContext(members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits)
+        let context = NodeContext(members: membership.members, ledger: ledger, applyQueue: applyQueue, traits: membership.attributes.traits)
         var trial = Broadcast(configuration: configuration, random: Random(seed: configuration.seed))
         trial.home = broadcast.home
-        trial.handovers = broadcast.handovers
+        trial.relays = broadcast.relays
         trial.unsettledUntil = broadcast.unsettledUntil
         trial.learnt = broadcast.learnt
         func receivers(of event: Broadcast.Event) -> [ActorID] {

@@ -7,31 +7,31 @@ extension Node {
     public var aliveMembers: [MemberRecord] { membership.alive }
 
     /// Turns off `Effect.showMembers`, for engines in which nothing queries the members table.
-    package mutating func hideMembers() { membership.unseen = UnseenMembers(isWanted: false) }
+    package mutating func hideMembers() { membership.pendingChanges = PendingMemberChanges(isWanted: false) }
 
     mutating func membersChanged(_ notice: Notice, now: Instant, into effects: inout Effects) {
         switch notice {
         case .memberUp(let record):
             sync.memberUp(record.actor, among: membership.members.count, now: now, into: &syncOutputs)
             if ledger.mayHaveGaps { sync.backlog.expect(record.actor, now: now) }
-            sync.absent.memberSpoke(record.actor, membership.life(of: record.actor))
+            sync.absent.memberStarted(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
             // Persist the first peer immediately, or a crash would leave no member to rejoin through.
-            if !memberList.isSaving, memberList.hasNobody(but: configuration.actor) { saveMembers(into: &effects) }
+            if !persistedMembers.isSaving, persistedMembers.hasNoMember(but: configuration.actor) { saveMembers(into: &effects) }
         case .memberDown(let record), .memberLeft(let record):
             confirmations.departed(record.actor, into: &effects)
         case .memberSuspected, .refuted, .left, .versionApplied, .malformed, .chunkRefused, .storeFailed, .confirmed:
             return
         }
         // A burst of changes causes one write.
-        guard !memberList.isScheduled else { return }
-        memberList.isScheduled = true
+        guard !persistedMembers.isScheduled else { return }
+        persistedMembers.isScheduled = true
         effects.append(.schedule(.node(.saveMembers), at: now + configuration.memberSaveDelay))
     }
 
     mutating func passed(_ timer: Timer, now: Instant, into effects: inout Effects) {
         switch timer {
-        case .saveMembers: memberList.isScheduled = false
+        case .saveMembers: persistedMembers.isScheduled = false
         case .confirmation: return
         case .maintenance:
             sync.absent.look(at: ledger)
@@ -41,9 +41,9 @@ extension Node {
     }
 
     mutating func saveMembers(into effects: inout Effects) {
-        let sample = MemberList.sample(
+        let sample = PersistedMembers.sample(
             of: membership.members, absent: membership.absent, by: configuration.actor, limit: configuration.limits.savedMembers)
-        guard let list = memberList.next(sample) else { return }
+        guard let list = persistedMembers.next(sample) else { return }
         effects.append(.store(.saveMembers(list), operations.give(.saveMembers(list))))
     }
 }

@@ -6,7 +6,7 @@ extension Node {
         membership.timingRandom = random.fork("timing")
         broadcast.random = random.fork("broadcast")
         sync.random = random.fork("sync")
-        conditions?.random = random.fork("conditions")
+        healthGossip?.random = random.fork("conditions")
         membership.chaos = Chaos(configuration.chaos, random: random.fork("membership"))
         broadcast.chaos = Chaos(configuration.chaos, random: broadcast.random)
         sync.chaos = Chaos(configuration.chaos, random: sync.random)

@@ -2,11 +2,11 @@
 extension Node {
     /// Gives the store further batches until it has the configured number of operations.
     mutating func fillStore(into effects: inout Effects) {
-        while intake.hasWaiting, intake.operations < max(1, configuration.applyOperations) {
+        while applyQueue.hasWaiting, applyQueue.operations < max(1, configuration.applyOperations) {
             if chaos.point(.batchLate) { return }
             let token = operations.give(.apply)
             let limit = chaos.point(.batchOfOne) ? 1 : Int.max
-            guard let operation = intake.nextOperation(token: token, limit: limit) else {
+            guard let operation = applyQueue.nextOperation(token: token, limit: limit) else {
                 preconditionFailure("a non-empty apply queue must produce an operation")
             }
             effects.append(.store(operation, token))
@@ -39,21 +39,21 @@ extension Node {
             toSync(.audited(reply.auditResult, serial: serial), now)
         case (.examine(let session), .audit), (.examine(let session), .unsupported), (.examine(let session), .failed):
             toSync(.examined(reply.auditResult, for: session), now)
-        case (.copy(let purpose), .snapshot(let result)):
+        case (.snapshot(let purpose), .snapshot(let result)):
             // A snapshot reports no `versionApplied`: it may contain millions of versions, and none was merged individually.
             if case .installed(let changes) = result { note(changes, now: now) }
-            toSync(.copyAnswered(result, purpose), now)
-        case (.copy(let purpose), .unsupported): toSync(.copyAnswered(.refused("the store knows nothing of copies"), purpose), now)
-        case (.copy(let purpose), .failed(let reason)): toSync(.copyAnswered(.refused(reason), purpose), now)
-        case (.saveMembers(let members), .savedMembers): memberList.saved(members)
-        case (.saveMembers, .failed): memberList.failed()
-        case (.apply, _), (.read, _), (.audit, _), (.examine, _), (.copy, _), (.saveMembers, _):
+            toSync(.snapshotAnswered(result, purpose), now)
+        case (.snapshot(let purpose), .unsupported): toSync(.snapshotAnswered(.refused("the store knows nothing of copies"), purpose), now)
+        case (.snapshot(let purpose), .failed(let reason)): toSync(.snapshotAnswered(.refused(reason), purpose), now)
+        case (.saveMembers(let members), .savedMembers): persistedMembers.saved(members)
+        case (.saveMembers, .failed): persistedMembers.failed()
+        case (.apply, _), (.read, _), (.audit, _), (.examine, _), (.snapshot, _), (.saveMembers, _):
             preconditionFailure("the store answered token \(token.number) with the result of another kind of operation")
         }
     }
 
-    private mutating func answered(_ token: StoreToken) -> Intake.Batch {
-        guard let batch = intake.answered(token) else { preconditionFailure("an outstanding apply operation must have a batch") }
+    private mutating func answered(_ token: StoreToken) -> ApplyQueue.Batch {
+        guard let batch = applyQueue.answered(token) else { preconditionFailure("an outstanding apply operation must have a batch") }
         return batch
     }
 
@@ -74,11 +74,11 @@ extension Node {
     /// Applies committed changes to the ledger, and notifies the state machines.
     mutating func note(_ changes: [LedgerChange], now: Instant) {
         for change in changes { sync.apply(change, to: &ledger) }
-        if !chaos.point(.digestLate) { tellDigest(now: now) }
+        if !chaos.point(.digestLate) { publishDigest(now: now) }
     }
 
     /// Passes the ledger's digest to membership and sync.
-    mutating func tellDigest(now: Instant) {
+    mutating func publishDigest(now: Instant) {
         guard membership.digest != ledger.fingerprint else { return }
         membership.digest = ledger.fingerprint
         sync.ledgerChanged(to: ledger.fingerprint, now: now, into: &syncOutputs)

@@ -1,17 +1,17 @@
-/// One node of the cluster: the same value drives a simulated node and a real agent.
+/// One node of the cluster, as a deterministic state machine. The simulator and the real agent run the same value.
 ///
-/// Composes four machines and the queue before the store. An event is handled in this order, and in no other:
+/// It composes membership, broadcast, sync, confirmations and health gossip with the apply queue. Every event is handled in this order:
 ///
-/// 1. The event goes to the machine that it is for. What the store answered is taken into the ledger first.
-/// 2. Membership's outputs: sends, timers, notices. Digests that it heard and members that came up go to sync; broadcast hears of changes.
-/// 3. Broadcast's outputs: sends, timers. Chunks that arrived go to the queue before the store; a region that was found, to membership.
-/// 4. Sync's outputs: the same, and reads.
-/// 5. Sync may ask on, now that the queue has been told of everything. Its outputs again.
-/// 6. The store is given the next batch, if its hands are free.
-/// 7. Peers that asked for versions hear of those that have come; queries are shown what has become of members.
-/// 8. The engine is told what else is new (`NodeNotification`), so that it need not look.
+/// 1. The event goes to its state machine. A result from the store is applied to the ledger first.
+/// 2. Membership's outputs are routed. Peer digests and new members go to sync, and broadcast learns of membership changes.
+/// 3. Broadcast's outputs are routed. Received chunks go to the apply queue, and a detected region goes to membership.
+/// 4. Sync's outputs are routed in the same way, together with its store reads.
+/// 5. Now that the apply queue is up to date, sync may send further requests, and its outputs are routed again.
+/// 6. The store gets the next batch if it is idle.
+/// 7. Pending confirmation questions are answered, and the members table is updated.
+/// 8. Any other changes are reported as `NodeNotification`s, so that the engine need not poll.
 ///
-/// No machine calls another; what one wants of another passes through here, as a value.
+/// No state machine calls another. Everything that one needs from another passes through this type as a value.
 public struct Node {
     /// The node's own deadlines.
     public enum Timer: Hashable, Sendable {
@@ -30,12 +30,12 @@ public struct Node {
     var membership: Membership
     var broadcast: Broadcast
     var sync: Sync
-    var intake: Intake
+    var applyQueue: ApplyQueue
     var operations = StoreOperations()
-    var memberList: MemberList
+    var persistedMembers: PersistedMembers
     var confirmations: Confirmations
     /// Nil without `MemberFeatures.healthReports`.
-    var conditions: Conditions?
+    var healthGossip: HealthGossip?
     var notified = NotificationState()
     /// The member that, according to a peer, has the address that this node advertises. It explains why no peer responds.
     public internal(set) var addressHolder: ActorID?
@@ -78,12 +78,12 @@ public struct Node {
         membership.chaos = Chaos(configuration.chaos, random: random.fork("membership"))
         broadcast = Broadcast(configuration: configuration, random: random.fork("broadcast"))
         sync = Sync(configuration: configuration, fingerprint: ledger.fingerprint, random: random.fork("sync"))
-        intake = Intake(limits: configuration.limits)
-        memberList = MemberList(saved: members)
+        applyQueue = ApplyQueue(limits: configuration.limits)
+        persistedMembers = PersistedMembers(saved: members)
         confirmations = Confirmations(configuration: configuration)
         chaos = Chaos(configuration.chaos, random: random)
-        if configuration.attributes.features.contains(.conditions) {
-            conditions = Conditions(configuration: configuration, random: random.fork("conditions"))
+        if configuration.attributes.features.contains(.healthReports) {
+            healthGossip = HealthGossip(configuration: configuration, random: random.fork("conditions"))
         }
     }
 
@@ -91,7 +91,7 @@ public struct Node {
     /// It traps if the engine breaks its contract, with a store result that was not requested or a local transaction of another actor.
     public mutating func handle(_ event: Event, now: Instant, into effects: inout Effects) {
         if let command = event.encodedCommand { return handle(input: .command(command), now: now, into: &effects) }
-        if configuration.chaos.isOn { tellDigest(now: now) }
+        if configuration.chaos.isOn { publishDigest(now: now) }
         switch event {
         case .started:
             toMembership(.started, now)
@@ -132,14 +132,14 @@ public struct Node {
     /// The form of `handle(_:now:into:)` that the simulator and the runtime use.
     package mutating func handle(input: NodeInput, now: Instant, into effects: inout Effects) {
         if case .event(let event) = input { return handle(event, now: now, into: &effects) }
-        if configuration.chaos.isOn { tellDigest(now: now) }
+        if configuration.chaos.isOn { publishDigest(now: now) }
         switch input {
         case .event: preconditionFailure("events are handled above")
         case .command(.audit): toSync(.auditWanted, now)
         case .command(.move(let address)): move(to: address, now: now)
         case .command(.reportHealth(let bytes)): report(bytes, now: now, into: &effects)
         case .command(.requestLags): askForLags(now: now, into: &effects)
-        case .command(.gossipHealth): passOnConditions(now: now, into: &effects)
+        case .command(.gossipHealth): gossipHealth(now: now, into: &effects)
         case .storeReplied(let token, let reply): storeReplied(token, reply, now: now, into: &effects)
         case .storeUpdated(let update): storeUpdated(update, now: now, into: &effects)
         }
@@ -149,7 +149,7 @@ public struct Node {
     /// Steps 2 to 8.
     private mutating func route(now: Instant, into effects: inout Effects) {
         routeMembership(now: now, into: &effects)
-        tellMisplaced(into: &effects)
+        sendAddressNotice(into: &effects)
         routeBroadcast(now: now, into: &effects)
         if !membershipOutputs.isEmpty {
             routeMembership(now: now, into: &effects)
@@ -157,7 +157,7 @@ public struct Node {
         }
         routeSync(into: &effects)
         if sync.isHolding {
-            toSync(.intakeChanged, now)
+            toSync(.applyQueueChanged, now)
             routeSync(into: &effects)
         }
         fillStore(into: &effects)
@@ -190,7 +190,7 @@ public struct Node {
     }
 
     private var context: NodeContext {
-        NodeContext(members: membership.members, ledger: ledger, intake: intake, traits: membership.attributes.traits)
+        NodeContext(members: membership.members, ledger: ledger, applyQueue: applyQueue, traits: membership.attributes.traits)
     }
 
     private mutating func receive(_ bytes: [UInt8], from sender: Address, isDatagram: Bool, now: Instant, into effects: inout Effects) {
@@ -217,8 +217,8 @@ public struct Node {
             effects.append(.measure(.received(.sync, bytes: bytes.count)))
             effects.append(.notify(.malformed(from: sender, reason: "a sync message outside a session")))
         case nil where envelope.kind == AddressNotice.kind: noticed(reader, from: sender, into: &effects)
-        case nil where envelope.kind == ConditionMessage.kind && conditions != nil:
-            receiveConditions(reader, from: sender, now: now, into: &effects)
+        case nil where envelope.kind == HealthMessage.kind && healthGossip != nil:
+            receiveHealth(reader, from: sender, now: now, into: &effects)
         case nil:
             effects.append(.measure(.received(.unknown, bytes: bytes.count)))
             effects.append(.measure(.skipped(.unknown)))
@@ -280,7 +280,7 @@ public struct Node {
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)
             case .regionFound(let region):
-                membership.say(foundRegion: region, now: now, into: &membershipOutputs)
+                membership.advertise(foundRegion: region, now: now, into: &membershipOutputs)
                 configuration.attributes = membership.identity.attributes
                 saveMembers(into: &effects)
             case .schedule(let timer, let instant): effects.append(.schedule(.broadcast(timer), at: instant))
@@ -302,14 +302,14 @@ public struct Node {
             case .reset(let id): effects.append(.resetSession(id))
             case .audit(let task, let serial): effects.append(task: .audit(task), operations.give(.audit(serial)))
             case .examine(let question, let id): effects.append(task: .audit(.examine(question)), operations.give(.examine(id)))
-            case .copy(let task, let purpose): effects.append(task: .snapshot(task), operations.give(.copy(purpose)))
-            case .copyNews(let news): effects.append(notification: .snapshot(news))
+            case .snapshot(let task, let purpose): effects.append(task: .snapshot(task), operations.give(.snapshot(purpose)))
+            case .snapshotNotification(let notification): effects.append(notification: .snapshot(notification))
             case .read(let request, let id): effects.append(task: .read(request), operations.give(.read(id)))
             case .arrived(let chunk):
                 // A session may also deliver chunks that broadcast has delivered in the meantime.
                 if ledger.contains(chunk.id) { effects.append(.measure(.duplicate(chunk.id))) } else { _ = offer(chunk, into: &effects) }
             case .arrivedTogether(let chunks, let empties):
-                intake.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
+                applyQueue.offerTogether(chunks.filter { !ledger.contains($0.id) }, empties)
             case .schedule(let timer, let instant): effects.append(.schedule(.sync(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))
@@ -320,7 +320,7 @@ public struct Node {
 
     /// Returns true if the chunk is new and has entered the apply queue.
     private mutating func offer(_ chunk: Chunk, into effects: inout Effects) -> Bool {
-        switch chaos.point(.intakeFull) ? .full(.pendingChunks) : intake.offer(chunk) {
+        switch chaos.point(.intakeFull) ? .full(.pendingChunks) : applyQueue.offer(chunk) {
         case .taken: return true
         case .pending: effects.append(.measure(.duplicate(chunk.id)))
         case .full(let bound): effects.append(.measure(.dropped(bound)))
@@ -331,8 +331,8 @@ public struct Node {
 
 extension Node {
     private mutating func reportChaos(into effects: inout Effects) {
-        let struck = membership.chaos.takeStruck() + broadcast.chaos.takeStruck() + sync.chaos.takeStruck() + chaos.takeStruck()
-        for point in struck { effects.append(.measure(.chaos(point: point.rawValue))) }
+        let fired = membership.chaos.takeFired() + broadcast.chaos.takeFired() + sync.chaos.takeFired() + chaos.takeFired()
+        for point in fired { effects.append(.measure(.chaos(point: point.rawValue))) }
     }
 }
 

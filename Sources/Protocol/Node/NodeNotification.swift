@@ -11,17 +11,17 @@ package enum NodeNotification: Hashable, Sendable {
     /// `Node.absentVersions` changed.
     case absentVersionsChanged
     /// Another node has this node's actor ID. The engine must have the store take this step, and retry until it succeeds.
-    indirect case resolveClone(Parting)
+    indirect case resolveClone(CloneResolution)
     /// A snapshot transfer started, progressed or ended.
-    indirect case snapshot(CopyNews)
+    indirect case snapshot(SnapshotNotification)
 }
 
 /// What the node reported last, so that it reports nothing twice.
 struct NotificationState {
-    var isLevel = false
+    var isCaughtUp = false
     var audit: (findings: UInt64, passes: UInt64) = (0, 0)
     var absentRevision = 0
-    var partings = Partings()
+    var cloneResolver = CloneResolver()
 }
 
 extension Node {
@@ -31,8 +31,8 @@ extension Node {
             notified.absentRevision = sync.absent.revision
             effects.append(notification: .absentVersionsChanged)
         }
-        if !notified.isLevel, isCaughtUpNow {
-            notified.isLevel = true
+        if !notified.isCaughtUp, isCaughtUpNow {
+            notified.isCaughtUp = true
             effects.append(notification: .caughtUp)
         }
         if membership.clones.hasEvidence { appendCloneResolutions(into: &effects) }
@@ -45,8 +45,8 @@ extension Node {
     private mutating func appendCloneResolutions(into effects: inout Effects) {
         if let twin = membership.twin, let life = configuration.attributes.life {
             let own = MemberRecord(actor: configuration.actor, address: configuration.address, generation: configuration.generation)
-            if let parting = notified.partings.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(parting)) }
+            if let parting = notified.cloneResolver.meet(twin, beside: own, life) { effects.append(notification: .resolveClone(parting)) }
         }
-        for parting in notified.partings.hear(of: membership.copies) { effects.append(notification: .resolveClone(parting)) }
+        for parting in notified.cloneResolver.hear(of: membership.copies) { effects.append(notification: .resolveClone(parting)) }
     }
 }

@@ -27,14 +27,14 @@ extension Node {
     public var digest: Fingerprint { ledger.fingerprint }
 
     /// True once this node has caught up: at some moment since its start, it had stored everything that its peers knew.
-    public var isLevel: Bool { notified.isLevel || isCaughtUpNow }
+    public var isLevel: Bool { notified.isCaughtUp || isCaughtUpNow }
 
     /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
     @inline(__always)
     var isCaughtUpNow: Bool {
-        !sync.keepsBack && !intake.hasGroups && !sync.snapshotReceiver.excludesVersions
-            && sync.landing.allSatisfy { $0.taken <= intake.answeredFor }
-            && sync.levelPeers.suffice(among: membership.members, ledger, hasDifferences: !sync.book.differences.isEmpty)
+        !sync.keepsBack && !applyQueue.hasGroups && !sync.snapshotReceiver.excludesVersions
+            && sync.landing.allSatisfy { $0.taken <= applyQueue.answeredFor }
+            && sync.caughtUp.suffice(among: membership.members, ledger, hasDifferences: !sync.peerDigests.differences.isEmpty)
     }
 
     /// Distinguishes missing versions from version numbers that were skipped.
@@ -55,10 +55,10 @@ extension Node {
 
     public var status: NodeStatus {
         NodeStatus(
-            pendingChunks: intake.count, pendingBytes: intake.bytes, joinedChunks: intake.together,
+            pendingChunks: applyQueue.count, pendingBytes: applyQueue.bytes, joinedChunks: applyQueue.together,
             storeOperations: operations.count, cachedChunks: broadcast.cache.count, cachedBytes: broadcast.cache.bytes,
             missingChunks: broadcast.missing.count, ownSessions: sync.own.count,
-            servedSessions: sync.served.count, differingPeers: sync.book.differences.count, aliveMembers: membership.members.count,
+            servedSessions: sync.served.count, differingPeers: sync.peerDigests.differences.count, aliveMembers: membership.members.count,
             digest: ledger.fingerprint, audit: sync.audit.status)
     }
 
@@ -67,19 +67,19 @@ extension Node {
         membership.checkInvariants()
         broadcast.checkInvariants()
         sync.checkInvariants()
-        intake.checkInvariants()
+        applyQueue.checkInvariants()
         confirmations.checkInvariants()
         let isLate = configuration.chaos.isOn
         precondition(isLate || membership.digest == ledger.fingerprint, "membership must advertise the current ledger digest")
-        precondition(intake.operations <= max(1, configuration.applyOperations), "the store has more batches than configured")
-        precondition(isLate || !intake.hasWaiting || intake.operations > 0, "the store must not be idle while chunks are queued")
+        precondition(applyQueue.operations <= max(1, configuration.applyOperations), "the store has more batches than configured")
+        precondition(isLate || !applyQueue.hasWaiting || applyQueue.operations > 0, "the store must not be idle while chunks are queued")
     }
 
     /// Like `checkInvariants()`, and also recomputes the whole ledger. Meant for the end of a run.
     public func checkThoroughly() {
         checkInvariants()
         ledger.checkInvariants()
-        conditions?.checkInvariants()
+        healthGossip?.checkInvariants()
         sync.sketcher.checkInvariants(ledger)
     }
 }

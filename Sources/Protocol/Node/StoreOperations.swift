@@ -7,7 +7,7 @@ struct StoreOperations: Sendable {
         case audit(UInt64)
         /// For a peer's audit.
         case examine(SessionID)
-        indirect case copy(CopyPurpose)
+        indirect case snapshot(SnapshotPurpose)
         case saveMembers([MemberRecord])
     }
 
@@ -33,7 +33,7 @@ struct StoreOperations: Sendable {
         case .apply: .apply
         case .read: .read
         case .audit, .examine: .audit
-        case .copy: .snapshot
+        case .snapshot: .snapshot
         case .saveMembers: .saveMembers
         }
     }

@@ -73,7 +73,7 @@ struct CatchUp: Sendable {
     }
 
     /// Discards the reduced and empty versions of a session that ended early, because the versions that overwrote them may never arrive.
-    mutating func forsake(_ session: SessionID) {
+    mutating func abandon(_ session: SessionID) {
         guard holdsAnything(from: session) else { return }
         let kept = parts.filter { $0.session != session || $0.chunk.ties != .reduced }
         let rest = empties.filter { $0.session != session }

@@ -13,7 +13,7 @@ struct ClientSession: Sendable {
         /// The next request is waiting for the apply queue to drain.
         case holding(SyncNeeds)
         /// A snapshot is being requested or received instead of these versions (`SnapshotReceiver`).
-        case copying(SyncNeeds)
+        case receivingSnapshot(SyncNeeds)
         /// All versions have been fetched, and the two sides are comparing rows.
         case auditing
         /// This node has closed its direction and is waiting for the server to close its own.
@@ -31,7 +31,7 @@ struct ClientSession: Sendable {
     var state: State = .greeting
     /// The server's state, including the updates that it sent later.
     var offer = PeerState()
-    var approach = RefusalBook.Approach.fetch
+    var approach = RefusalTracker.Approach.fetch
     /// The earliest time for the next request.
     var notBefore = Instant.zero
     var hasAsked = false
@@ -49,22 +49,22 @@ struct ClientSession: Sendable {
     var landed: [ReadRequest.Want] = []
     /// The states of the actors that changed at the server while it responded. Their new versions may have overwritten cells that it
     /// omitted.
-    var news = SortedDictionary<ActorID, ActorState>()
+    var updates = SortedDictionary<ActorID, ActorState>()
     /// How often the versions in `updates` have been requested.
-    var newsRounds = 0
+    var updateRounds = 0
 
     /// The versions that are in flight to this node.
     var asked: [ReadRequest.Want] {
         switch state {
         case .requesting(let asked, _): asked
-        case .greeting, .comparing, .learning, .holding, .copying, .auditing, .finishing: []
+        case .greeting, .comparing, .learning, .holding, .receivingSnapshot, .auditing, .finishing: []
         }
     }
 
     /// True while the session is finding or fetching missing versions.
     var isFetching: Bool {
         switch state {
-        case .comparing, .learning, .requesting, .holding, .copying: true
+        case .comparing, .learning, .requesting, .holding, .receivingSnapshot: true
         case .greeting, .auditing, .finishing: false
         }
     }
@@ -72,7 +72,7 @@ struct ClientSession: Sendable {
     /// True while the session could still deliver something.
     var isActive: Bool {
         switch state {
-        case .greeting, .comparing, .learning, .requesting, .holding, .copying, .auditing: true
+        case .greeting, .comparing, .learning, .requesting, .holding, .receivingSnapshot, .auditing: true
         case .finishing: false
         }
     }
@@ -102,14 +102,14 @@ struct ServedSession: Sendable {
     var decoder: FrameDecoder
     var state: State = .opened
     /// The actors that have gained versions since the client last got their state, in ascending order. The ledger's size bounds the list.
-    var untold: [ActorID] = []
+    var changedActors: [ActorID] = []
 
     mutating func changed(_ actor: ActorID) {
         switch state {
         case .opened, .comparing, .sendingSnapshot: break
         case .idle, .reading, .examining, .estimatingSnapshot:
-            let index = untold.partitioningIndex { $0 >= actor }
-            if index == untold.count || untold[index] != actor { untold.insert(actor, at: index) }
+            let index = changedActors.partitioningIndex { $0 >= actor }
+            if index == changedActors.count || changedActors[index] != actor { changedActors.insert(actor, at: index) }
         }
     }
 }

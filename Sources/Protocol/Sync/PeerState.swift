@@ -9,6 +9,7 @@ struct ActorState: Hashable, Sendable {
     var partials: [PartialState] = []
 }
 
+/// A version that a peer has only in part.
 struct PartialState: Hashable, Sendable {
     var version: UInt64
     var lastSequence: UInt64

@@ -12,12 +12,12 @@ extension Sync {
             return
         case (.greeting, .equal), (.comparing, .equal):
             hasNothingNew(own[index].server.actor, now: now)
-            book.forget(own[index].server.actor)
+            peerDigests.forget(own[index].server.actor)
             conclude(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .refusal(let refusal)), (.learning, .refusal(let refusal)), (.requesting, .refusal(let refusal)),
             (.holding, .refusal(let refusal)), (.auditing, .refusal(let refusal)), (.comparing, .refusal(let refusal)):
             outputs.append(.measure(.syncRefused(by: own[index].server.actor)))
-            levelPeers.refusedAt = now
+            caughtUp.refusedAt = now
             // Clamp the delay, so that an absurd value does not exclude the server forever.
             let rest = min(max(refusal.retryAfter, .milliseconds(1)), configuration.maximumInterval * 2)
             finish(at: index, restFor: rest, now: now, into: &outputs)
@@ -56,7 +56,7 @@ extension Sync {
             for range in empties {
                 for range in asked.restricting(range) { catchUp.hold(range, from: own[index].id, now: now) }
             }
-        case (.requesting(let asked, var needs), .end(let remaining, let news)):
+        case (.requesting(let asked, var needs), .end(let remaining, let updates)):
             // A want is split into at most two: the rest of one version, and the versions after it.
             guard remaining.count <= 2 * asked.count else { throw MalformedInput("the response lists more remaining ranges than were requested") }
             let left = asked.restricting(remaining)
@@ -64,8 +64,8 @@ extension Sync {
             needs.putBack(left)
             own[index].landed = asked.leavingOut(left)
             own[index].state = .holding(needs)
-            for actor in news?.state.actors ?? [] {
-                own[index].news[actor.actor] = actor
+            for actor in updates?.state.actors ?? [] {
+                own[index].updates[actor.actor] = actor
                 own[index].offer.update(actor)
             }
             if catchUp.isFull {
@@ -73,14 +73,14 @@ extension Sync {
                 release(now: now, context: context, into: &outputs)
                 catchUp.overflow()
             }
-        case (.copying, .copy(let frame)): try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)
+        case (.receivingSnapshot, .snapshot(let frame)): try clientReceived(snapshot: frame, on: own[index].id, now: now, into: &outputs)
         case (.auditing, .rows(let answer)): audit.peerAnswered(answer)
         case (.auditing, .end): auditAnswerEnded(at: index, now: now, context: context, into: &outputs)
         case (.greeting, .chunk), (.greeting, .empties), (.greeting, .end), (.learning, .equal), (.learning, .chunk), (.learning, .empties),
             (.learning, .end), (.requesting, .equal), (.requesting, .state), (.holding, .equal), (.holding, .state), (.holding, .chunk),
             (.holding, .empties), (.holding, .end), (.auditing, _), (_, .greeting), (_, .request), (_, .examine), (_, .rows),
             (.comparing, _),
-            (_, .sample), (_, .sketch), (_, .wider), (_, .copy), (.copying, _):
+            (_, .sample), (_, .sketch), (_, .wider), (_, .snapshot), (.receivingSnapshot, _):
             throw MalformedInput("unexpected frame")
         }
     }
@@ -96,7 +96,7 @@ extension Sync {
             own[index].state = .learning(state, bytes: bytes)
             return
         }
-        lacking.asks(own[index].server.actor, now: now)
+        incomplete.asks(own[index].server.actor, now: now)
         var missing = context.ledger.needs(comparedTo: state)
         absent.compared(with: state, needs: missing, context.ledger)
         if missing.count > 1, chaos.point(.needsForgotten) { missing.removeSubrange(1...) }
@@ -106,13 +106,13 @@ extension Sync {
         if !refusals.isEmpty { planAroundRefusals(at: index, now: now, context: context) }
         if needs.isEmpty {
             // The server has nothing new, so there is no need to sync with it until its digest changes.
-            book.cover(part.fingerprint)
-            book.forget(own[index].server.actor)
+            peerDigests.cover(part.fingerprint)
+            peerDigests.forget(own[index].server.actor)
             own[index].isCostly = bytes > Self.cheapState
         }
         own[index].isFarBehind = needs.versions > configuration.rangeVersions
         if !needs.isEmpty {
-            levelPeers.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger, now: now)
+            caughtUp.isBehind(own[index].server.actor, lacking: needs.versions, isFar: own[index].isFarBehind, context.ledger, now: now)
         }
         if !needs.isEmpty, !own[index].isFarBehind {
             own[index].notBefore = now + configuration.graceTime
@@ -127,7 +127,7 @@ extension Sync {
 
     /// A peer's digest shows that it has no version which is missing here.
     mutating func hasNothingNew(_ peer: ActorID, now: Instant) {
-        isLevel(with: peer)
+        markCaughtUp(with: peer)
         backlog.remove(peer)
         if !refusals.isEmpty { refusals.compared(with: PeerState(), of: peer, now: now) }
     }
@@ -146,32 +146,32 @@ extension Sync {
     }
 
     /// Sends the next request in every waiting session, unless the apply queue is too long.
-    mutating func askOn(now: Instant, context: NodeContext, into outputs: inout [Output]) {
-        let intake = context.intake
+    mutating func sendRequests(now: Instant, context: NodeContext, into outputs: inout [Output]) {
+        let applyQueue = context.applyQueue
         for index in own.indices where !own[index].landed.isEmpty {
             // All these chunks have been offered to the queue by now, so they are applied or lost once the queue has advanced this far.
-            landing.append(Landing(wants: own[index].landed, taken: intake.taken))
+            landing.append(Landing(wants: own[index].landed, taken: applyQueue.taken))
             own[index].landed = []
         }
         if !released.isEmpty {
-            landing.append(Landing(wants: [], released: released, taken: intake.taken))
+            landing.append(Landing(wants: [], released: released, taken: applyQueue.taken))
             released = [:]
         }
-        landing.removeAll { $0.taken <= intake.answeredFor }
-        guard intake.count <= configuration.resumeBelowChunks else { return }
+        landing.removeAll { $0.taken <= applyQueue.answeredFor }
+        guard applyQueue.count <= configuration.resumeBelowChunks else { return }
         for index in own.indices {
             guard case .holding(var needs) = own[index].state, own[index].notBefore <= now else { continue }
             if usesSnapshots, switchToSnapshot(at: index, needs: needs, now: now, context: context, into: &outputs) { continue }
             let isOverdue = now - own[index].openedAt >= configuration.sessionLimit
             let limit = chaos.point(.requestSmall) ? 1 : limits.syncRequestRanges
             var refused = avoided(by: own[index], now: now)
-            if own[index].isAskedAgain { refused.append(lacking.resting(at: now)) }
+            if own[index].isAskedAgain { refused.append(incomplete.resting(at: now)) }
             let wants = isOverdue ? [] : needs.take(limit: limit, ledger: context.ledger, reserved: reserved(refused))
             guard !wants.isEmpty else {
                 // A server whose versions must not be requested now also counts towards the backoff between sessions.
                 if refused.contains(where: { !$0.isEmpty }) { own[index].hasAsked = true }
-                if !isOverdue, askForNews(at: index, now: now, ledger: context.ledger, into: &outputs) { continue }
-                if !isOverdue, needs.isEmpty { isLevel(with: own[index].server.actor) }
+                if !isOverdue, requestUpdates(at: index, now: now, ledger: context.ledger, into: &outputs) { continue }
+                if !isOverdue, needs.isEmpty { markCaughtUp(with: own[index].server.actor) }
                 if isOverdue {
                     finish(at: index, restFor: .zero, now: now, into: &outputs)
                 } else {
@@ -209,14 +209,14 @@ extension Sync {
     /// Called when a session has fetched everything in the server's initial state. Versions that the server has gained since may have
     /// overwritten cells that it omitted, so the session waits briefly and then requests them, a limited number of times. Returns false if
     /// there are none.
-    private mutating func askForNews(at index: Int, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) -> Bool {
-        guard !own[index].news.isEmpty, own[index].newsRounds < Self.newsRounds, !catchUp.isEmpty else { return false }
+    private mutating func requestUpdates(at index: Int, now: Instant, ledger: VersionLedger, into outputs: inout [Output]) -> Bool {
+        guard !own[index].updates.isEmpty, own[index].updateRounds < Self.updateRounds, !catchUp.isEmpty else { return false }
         var state = PeerState()
-        for (_, actor) in own[index].news { state.actors.append(actor) }
-        own[index].news = SortedDictionary()
-        own[index].newsRounds += 1
+        for (_, actor) in own[index].updates { state.actors.append(actor) }
+        own[index].updates = SortedDictionary()
+        own[index].updateRounds += 1
         var needs = SyncNeeds(ledger.needs(comparedTo: state), blockVersions: configuration.rangeVersions)
-        let reserved = reserved(avoided(by: own[index], now: now) + [lacking.resting(at: now)])
+        let reserved = reserved(avoided(by: own[index], now: now) + [incomplete.resting(at: now)])
         let wants = needs.take(limit: limits.syncRequestRanges, ledger: ledger, reserved: reserved)
         guard !wants.isEmpty else { return false }
         needs.putBack(wants)
@@ -227,7 +227,7 @@ extension Sync {
         return true
     }
 
-    private static let newsRounds = 8
+    private static let updateRounds = 8
 
     /// Releases the held chunks once no more are expected.
     private mutating func releaseIfWhole(now: Instant, context: NodeContext, into outputs: inout [Output]) {
@@ -274,7 +274,7 @@ extension Sync {
     mutating func storeFailed(now: Instant, into outputs: inout [Output]) {
         for session in own where session.isActive { reset(session.id, now: now, into: &outputs) }
         // The failed batch may have held versions that were counted as received.
-        levelPeers.forget()
+        caughtUp.forget()
     }
 
     mutating func finish(at index: Int, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {

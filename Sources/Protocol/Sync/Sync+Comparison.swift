@@ -96,7 +96,7 @@ extension Sync {
             SyncFrame.equal.write(to: &writer)
             return write(writer, to: served[index].id, into: &outputs)
         }
-        if isFirst, let sample = greeting.sample, !Self.isToldAtOnce(ledger, sample) {
+        if isFirst, let sample = greeting.sample, !Self.isSentDirectly(ledger, sample) {
             return askForSketch(behind: writer, isLast: false, at: index, ledger: ledger, into: &outputs)
         }
         let bits = greeting.buckets.count.trailingZeroBitCount
@@ -108,7 +108,7 @@ extension Sync {
     }
 
     /// True if the state of all actors fits the budget for the difference, and is about as cheap as a sketch with its extra round trip.
-    private static func isToldAtOnce(_ ledger: VersionLedger, _ sample: BucketSample) -> Bool {
+    private static func isSentDirectly(_ ledger: VersionLedger, _ sample: BucketSample) -> Bool {
         let (least, likely) = sample.differing(from: ledger)
         let bytes = min(allowance(actors: least), 512 + 2 * stateBytes * (likely ?? 128))
         guard ledger.actors.count <= bytes / (stateBytes - 1) else { return false }

@@ -1,12 +1,12 @@
 /// How sync handles versions that the store refuses.
 extension Sync {
     /// The store refused chunks of a batch. The ledger already has what the store did commit.
-    mutating func storeRefused(_ chunks: [RefusedChunk], of batch: Intake.Batch, now: Instant, ledger: VersionLedger) {
+    mutating func storeRefused(_ chunks: [RefusedChunk], of batch: ApplyQueue.Batch, now: Instant, ledger: VersionLedger) {
         refusals.prune(ledger)
         for chunk in chunks {
             let (actor, version) = (chunk.id.actor, chunk.id.version)
             switch chunk.cause {
-            case .incomplete: lacking.lacked(version, of: actor, now: now)
+            case .incomplete: incomplete.lacked(version, of: actor, now: now)
             case .noRoomToWait, .quarantined: refused.add(unfitting: version, of: actor, beside: ledger[actor])
             case .forgottenDeletion, .other: refused.add(actor, version, now: now)
             }
@@ -27,7 +27,7 @@ extension Sync {
             guard refusals.withhold(missing, of: actor) else { continue }
             absent.storeRefused(missing, of: actor)
             // The node is not ready before its peers have had a chance to supply these versions.
-            levelPeers.forget()
+            caughtUp.forget()
         }
     }
 

@@ -52,7 +52,7 @@ extension Sync {
             let byteLimit = chaos.point(.answerCut) ? 1 : min(max(request.byteLimit, 1), limits.syncRequestBytes)
             outputs.append(
                 .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
-        case (_, .copy(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
+        case (_, .snapshot(let frame)): try serverReceived(snapshot: frame, at: index, now: now, into: &outputs)
         case (.reading, .request), (.examining, .request), (.estimatingSnapshot, .request), (.sendingSnapshot, .request),
             (.reading, .examine),
             (.examining, .examine), (.estimatingSnapshot, .examine), (.sendingSnapshot, .examine):
@@ -75,9 +75,9 @@ extension Sync {
     }
 
     /// The states that have changed since the client last got them. The new versions may have overwritten cells that a response omitted.
-    private mutating func news(at index: Int, _ ledger: VersionLedger) -> SyncFrame.StateFrame? {
-        let state = ledger.state(of: served[index].untold)
-        served[index].untold = []
+    private mutating func updates(at index: Int, _ ledger: VersionLedger) -> SyncFrame.StateFrame? {
+        let state = ledger.state(of: served[index].changedActors)
+        served[index].changedActors = []
         return state.actors.isEmpty ? nil : SyncFrame.StateFrame(fingerprint: ledger.fingerprint, isLast: true, state: state)
     }
 
@@ -118,7 +118,7 @@ extension Sync {
             }
             if !empties.isEmpty { SyncFrame.empties(empties).write(to: &writer) }
             let hasReduced = !empties.isEmpty || chunks.contains { $0.ties == .reduced }
-            SyncFrame.end(remaining: remaining + overflow, news: hasReduced ? news(at: index, ledger) : nil).write(to: &writer)
+            SyncFrame.end(remaining: remaining + overflow, updates: hasReduced ? updates(at: index, ledger) : nil).write(to: &writer)
             write(writer, to: id, into: &outputs)
         case .failed:
             served.remove(at: index)

@@ -10,7 +10,7 @@ extension Sync {
         } else if let index = own.firstIndex(where: { $0.id == id }) {
             let session = own.remove(at: index)
             guard session.isActive else { return }
-            // The server stopped in the middle, for reasons of its own.
+            // The server closed the session early.
             outputs.append(.finish(id))
             broke(session, now: now, into: &outputs)
         }
@@ -26,24 +26,24 @@ extension Sync {
 
     private mutating func broke(_ session: ClientSession, now: Instant, into outputs: inout [Output]) {
         var session = session
-        // One that has brought nothing yet says nothing about what the peer has: the pause to the next does not grow by it.
+        // A session that delivered nothing says nothing about the peer's versions, so it does not count towards the backoff.
         if session.chunks == 0 {
             session.hasAsked = false
-            lacking.gotNothing(from: session.server.actor)
+            incomplete.gotNothing(from: session.server.actor)
         }
         end(session, restFor: configuration.retryAfter, now: now, into: &outputs)
     }
 
-    /// Drops a session in both directions at once.
+    /// Aborts a session in both directions.
     mutating func reset(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
         outputs.append(.reset(id))
         lost(id, now: now, into: &outputs)
     }
 
-    /// Accounts for an own session that is over, and looks for another server soon.
+    /// Cleans up after a client session, and plans another round soon if some peer still differs.
     mutating func end(_ session: ClientSession, restFor rest: Duration, now: Instant, into outputs: inout [Output]) {
         outputs.append(.measure(.synced(with: session.server.actor, chunks: session.chunks, bytes: session.bytes)))
-        catchUp.forsake(session.id)
+        catchUp.abandon(session.id)
         audit.end(session.id)
         if usesSnapshots {
             var actions: [SnapshotAction] = []
@@ -53,14 +53,14 @@ extension Sync {
         if session.hasAsked { round.hasAsked = true }
         let rest = max(rest, session.isCostly ? configuration.maximumInterval : .zero)
         if rest > .zero { self.rest(session.server.actor, until: now + rest) }
-        if !book.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
+        if !peerDigests.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
     }
 
     mutating func checkProgress(of id: SessionID, now: Instant, into outputs: inout [Output]) {
         guard
             let heardAt = own.first(where: { $0.id == id })?.heardAt ?? served.first(where: { $0.id == id })?.heardAt
         else { return }
-        let deadline = heardAt + patience(with: id)
+        let deadline = heardAt + timeout(with: id)
         if deadline <= now {
             reset(id, now: now, into: &outputs)
         } else {
@@ -93,7 +93,7 @@ extension Sync {
         }
     }
 
-    /// Takes frames until `next` says that there is none; drops the session when one is malformed.
+    /// Processes frames until `next` returns false. Resets the session if a frame is malformed.
     private mutating func read(
         _ peer: Address, _ id: SessionID, now: Instant, into outputs: inout [Output],
         next: (inout Sync, inout [Output]) throws(MalformedInput) -> Bool

@@ -20,14 +20,14 @@ extension Sync {
         let isPreferred = snapshotReceiver.prefersSnapshot(
             from: server.actor, fetchedBytes: bytes, now: now, context: context, random: &random, into: &actions)
         if isPreferred {
-            own[index].state = .copying(needs)
-            snapshotReceiver.begin(on: id, with: server, wants: needs.all(limit: CopyLimits.wants), into: &actions)
+            own[index].state = .receivingSnapshot(needs)
+            snapshotReceiver.begin(on: id, with: server, wants: needs.all(limit: SnapshotLimits.wants), into: &actions)
         }
         perform(actions, now: now, into: &outputs)
         return isPreferred
     }
 
-    mutating func clientReceived(snapshot frame: CopyFrame, on id: SessionID, now: Instant, into outputs: inout [Output])
+    mutating func clientReceived(snapshot frame: SnapshotFrame, on id: SessionID, now: Instant, into outputs: inout [Output])
         throws(MalformedInput)
     {
         var actions: [SnapshotAction] = []
@@ -35,7 +35,7 @@ extension Sync {
         perform(actions, now: now, into: &outputs)
     }
 
-    mutating func serverReceived(snapshot frame: CopyFrame, at index: Int, now: Instant, into outputs: inout [Output])
+    mutating func serverReceived(snapshot frame: SnapshotFrame, at index: Int, now: Instant, into outputs: inout [Output])
         throws(MalformedInput)
     {
         var actions: [SnapshotAction] = []
@@ -56,7 +56,7 @@ extension Sync {
         perform(actions, now: now, into: &outputs)
     }
 
-    mutating func copyAnswered(_ result: CopyResult, _ purpose: CopyPurpose, now: Instant, into outputs: inout [Output]) {
+    mutating func snapshotAnswered(_ result: SnapshotResult, _ purpose: SnapshotPurpose, now: Instant, into outputs: inout [Output]) {
         var actions: [SnapshotAction] = []
         switch purpose {
         case .assess(let id): snapshotReceiver.assessed(result, for: id, now: now, into: &actions)
@@ -79,16 +79,16 @@ extension Sync {
         for action in actions {
             switch action {
             case .send(let frame, let id): send(frame, to: id, now: now, into: &outputs)
-            case .store(let task, let purpose): outputs.append(.copy(task, purpose))
-            case .report(let news): outputs.append(.copyNews(news))
+            case .store(let task, let purpose): outputs.append(.snapshot(task, purpose))
+            case .report(let notification): outputs.append(.snapshotNotification(notification))
             case .reset(let id): reset(id, now: now, into: &outputs)
             case .finish(let id, let rest): finish(at: snapshotSession(id), restFor: rest, now: now, into: &outputs)
             case .resumeVersions(let id):
                 let index = snapshotSession(id)
-                guard case .copying(let needs) = own[index].state else { preconditionFailure("a snapshot's session must be in that state") }
+                guard case .receivingSnapshot(let needs) = own[index].state else { preconditionFailure("a snapshot's session must be in that state") }
                 own[index].state = .holding(needs)
                 own[index].heardAt = now
-            case .abandonVersions(let id): catchUp.forsake(id)
+            case .abandonVersions(let id): catchUp.abandon(id)
             case .visit(let peer): visit(peer, now: now, into: &outputs)
             }
         }
@@ -100,7 +100,7 @@ extension Sync {
         return index
     }
 
-    private mutating func send(_ frame: CopyFrame, to id: SessionID, now: Instant, into outputs: inout [Output]) {
+    private mutating func send(_ frame: SnapshotFrame, to id: SessionID, now: Instant, into outputs: inout [Output]) {
         if let index = served.firstIndex(where: { $0.id == id }) {
             served[index].heardAt = now
             switch frame {
@@ -113,7 +113,7 @@ extension Sync {
             own[index].heardAt = now
         }
         var writer = ByteWriter()
-        SyncFrame.copy(frame).write(to: &writer)
+        SyncFrame.snapshot(frame).write(to: &writer)
         write(writer, to: id, into: &outputs)
     }
 }

@@ -27,7 +27,7 @@ public struct Sync {
         /// The store may now accept versions that did not fit its schema.
         case schemaChanged
         /// All chunks so far have been offered to the apply queue, which may have space.
-        case intakeChanged
+        case applyQueueChanged
         case sessionOpened(SessionID, from: Address)
         case sessionReceived(SessionID, bytes: [UInt8])
         case sessionFinished(SessionID)
@@ -39,7 +39,7 @@ public struct Sync {
         /// The store answered `Output.examine`; nil if it could not.
         indirect case examined(AuditResult?, for: SessionID)
         /// Our store answered `Output.copy`.
-        indirect case copyAnswered(CopyResult, CopyPurpose)
+        indirect case snapshotAnswered(SnapshotResult, SnapshotPurpose)
         /// Start an audit pass now.
         case auditWanted
         case deadlinePassed(Timer)
@@ -54,8 +54,8 @@ public struct Sync {
         indirect case audit(AuditTask, serial: UInt64)
         /// Reads the rows that a peer's audit asks for.
         indirect case examine(AuditQuestion, for: SessionID)
-        indirect case copy(CopyTask, CopyPurpose)
-        indirect case copyNews(CopyNews)
+        indirect case snapshot(SnapshotTask, SnapshotPurpose)
+        indirect case snapshotNotification(SnapshotNotification)
         /// A chunk for the apply queue.
         case arrived(Chunk)
         /// Chunks and empty versions for the apply queue that must be merged in one transaction.
@@ -83,7 +83,7 @@ public struct Sync {
     var snapshotSender: SnapshotSender
     var random: Random
     var chaos: Chaos
-    var book: DigestBook
+    var peerDigests: DigestTracker
     var absent: AbsentVersions
     var sketcher = Sketcher()
     var own: [ClientSession] = []
@@ -91,15 +91,15 @@ public struct Sync {
     var landing: [Landing] = []
     var catchUp: CatchUp
     var refused = RefusedVersions()
-    var refusals = RefusalBook()
+    var refusals = RefusalTracker()
     var backlog = Backlog()
-    var lacking = LackingPeers()
+    var incomplete = IncompleteVersions()
     var audit: Audit
     /// The versions that `CatchUp` has released since the apply queue's position was last read.
     var released: [ActorID: IntervalSet] = [:]
     /// The node started with an empty ledger and has not caught up with any peer yet.
     var isNewcomer: Bool
-    var levelPeers: LevelPeers
+    var caughtUp: CaughtUpTracker
     var nextNumber: UInt64 = 0
     var round: Round
     /// Peers with which no session is opened for a while, because they were busy or a session broke.
@@ -122,20 +122,20 @@ public struct Sync {
     init(configuration: NodeConfiguration, fingerprint: Fingerprint, random: Random) {
         actor = configuration.actor
         envelope = Envelope(cluster: configuration.cluster, kind: .sync)
-        self.configuration = configuration.sync.sane
+        self.configuration = configuration.sync.validated
         limits = configuration.limits
-        usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.copies)
-        snapshotReceiver = SnapshotReceiver(configuration: configuration.sync.sane, region: MemberTraits(configuration.attributes).region)
+        usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.snapshots)
+        snapshotReceiver = SnapshotReceiver(configuration: configuration.sync.validated, region: MemberTraits(configuration.attributes).region)
         snapshotSender = SnapshotSender(thresholdBytes: configuration.sync.copyBytes, limits: configuration.limits)
         self.random = random
         chaos = Chaos(configuration.chaos, random: random)
-        book = DigestBook(own: fingerprint)
+        peerDigests = DigestTracker(own: fingerprint)
         absent = AbsentVersions(own: configuration.actor)
         catchUp = CatchUp(limits: configuration.limits)
         audit = Audit(interval: configuration.sync.auditInterval)
         isNewcomer = fingerprint == .zero
-        levelPeers = LevelPeers(isNew: isNewcomer)
-        round = Round(pause: configuration.sync.sane.minimumInterval)
+        caughtUp = CaughtUpTracker(isNew: isNewcomer)
+        round = Round(pause: configuration.sync.validated.minimumInterval)
     }
 
     mutating func handle(_ event: Event, now: Instant, context: NodeContext, into outputs: inout [Output]) {
@@ -150,8 +150,8 @@ public struct Sync {
             refusals.schemaChanged()
             round.pause = configuration.minimumInterval
             plan(at: max(now, earliestRound), into: &outputs)
-        case .intakeChanged:
-            askOn(now: now, context: context, into: &outputs)
+        case .applyQueueChanged:
+            sendRequests(now: now, context: context, into: &outputs)
         case .sessionOpened(let id, let client):
             opened(id, from: client, now: now, into: &outputs)
         case .sessionReceived(let id, let bytes):
@@ -166,8 +166,8 @@ public struct Sync {
             audited(result, serial: serial, now: now, context: context, into: &outputs)
         case .examined(let result, let id):
             examined(result, for: id, now: now, into: &outputs)
-        case .copyAnswered(let result, let purpose):
-            copyAnswered(result, purpose, now: now, into: &outputs)
+        case .snapshotAnswered(let result, let purpose):
+            snapshotAnswered(result, purpose, now: now, into: &outputs)
         case .auditWanted:
             audit.hurry(now: now)
             plan(at: now, into: &outputs)
@@ -185,7 +185,7 @@ public struct Sync {
     func checkInvariants() {
         precondition(own.count <= limits.ownSessions, "the number of client sessions exceeds its limit")
         precondition(served.count <= limits.servedSessions, "the number of served sessions exceeds its limit")
-        precondition(book.differences.count <= DigestBook.differencesLimit, "the number of differing peers exceeds its limit")
+        precondition(peerDigests.differences.count <= DigestTracker.differencesLimit, "the number of differing peers exceeds its limit")
         catchUp.checkInvariants()
         audit.checkInvariants()
         if let id = snapshotReceiver.session { precondition(own.contains { $0.id == id && $0.isFetching }, "a snapshot transfer must have an open session") }
@@ -231,15 +231,15 @@ public struct Sync {
     }
 
     /// Records that a peer has nothing that this node lacks.
-    mutating func isLevel(with peer: ActorID) {
+    mutating func markCaughtUp(with peer: ActorID) {
         isNewcomer = false
-        levelPeers.add(peer)
+        caughtUp.add(peer)
     }
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
         if round.newcomer == peer { round.newcomer = nil }
-        if book.covers(digest) { hasNothingNew(peer, now: now) }
-        guard let difference = book.heard(digest, from: peer, now: now) else { return }
+        if peerDigests.covers(digest) { hasNothingNew(peer, now: now) }
+        guard let difference = peerDigests.heard(digest, from: peer, now: now) else { return }
         let due = max(difference.since + configuration.settleTime, earliestRound, now)
         // Draw the jitter only if it is needed. A round that is already due earlier stays where it is.
         if isSooner(due) { plan(at: due + random.duration(in: .zero...(configuration.settleTime / 4)), into: &outputs) }
@@ -247,17 +247,17 @@ public struct Sync {
 
     /// New versions were stored, which ends the backoff after fruitless sessions.
     mutating func ledgerChanged(to digest: Fingerprint, now: Instant, into outputs: inout [Output]) {
-        book.cover(digest)
+        peerDigests.cover(digest)
         guard round.pause > configuration.minimumInterval else { return }
         round.pause = configuration.minimumInterval
-        if !book.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
+        if !peerDigests.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
     }
 
     private mutating func runRound(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         round.next = nil
-        book.prune(members: context.members)
+        peerDigests.prune(members: context.members)
         restUntil.removeAll { $0.until <= now }
-        levelPeers.age(to: now, sessions: own)
+        caughtUp.age(to: now, sessions: own)
         backlog.prune(context.ledger, now: now)
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
         if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
@@ -267,14 +267,14 @@ public struct Sync {
             // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
             // would be asked for it every second.
             let isFruitless =
-                round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !lacking.isSearching(at: now)
+                round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !incomplete.isSearching(at: now)
             round.hasAsked = false
             round.pause = isFruitless ? min(round.pause * 2, configuration.maximumInterval) : configuration.minimumInterval
             round.lastFingerprint = context.ledger.fingerprint
             round.lastOpened = now
             open(server, now: now, context: context, into: &outputs)
         }
-        let isDifferent = !book.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
+        let isDifferent = !peerDigests.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
         let pause = isDifferent || snapshotReceiver.sought != nil ? round.pause : configuration.maximumInterval
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
@@ -286,10 +286,10 @@ public struct Sync {
             peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
         }
         if let sender = snapshotReceiver.sought, isAvailable(sender), let member = members.member(sender) { return member }
-        let ripe = book.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
+        let ripe = peerDigests.differences.filter { $0.since + settleTime <= now && isAvailable($0.actor) }
         // A peer that was heard from recently is alive. After a large outage most of the others may not be.
         let fresh = ripe.filter { now - $0.heardAt <= Self.freshness }
-        if lacking.isSearching(at: now), let next = lacking.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {
+        if incomplete.isSearching(at: now), let next = incomplete.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {
             return random.element(of: next).flatMap(members.member)
         }
         if let choice = random.element(of: fresh.isEmpty ? ripe : fresh) { return members.member(choice.actor) }
@@ -307,14 +307,14 @@ public struct Sync {
         let id = SessionID(.node, nextNumber)
         nextNumber += 1
         let decoder = FrameDecoder(cluster: envelope.cluster, limit: limits.messageBytes)
-        let isAskedAgain = lacking.wasAsked(server.actor, now: now)
+        let isAskedAgain = incomplete.wasAsked(server.actor, now: now)
         own.append(ClientSession(id: id, server: server, openedAt: now, heardAt: now, isAskedAgain: isAskedAgain, decoder: decoder))
         outputs.append(.openSession(id, to: server.address))
         let greeting = greeting(for: server.actor, context: context)
         var writer = envelope.writer(capacity: 48 + 8 * greeting.buckets.count)
         SyncFrame.greeting(greeting).write(to: &writer)
         write(writer, to: id, into: &outputs)
-        outputs.append(.schedule(.session(id), at: now + patience(with: id)))
+        outputs.append(.schedule(.session(id), at: now + timeout(with: id)))
     }
 
     /// A peer that reported its digest within this time is considered reachable.
@@ -323,7 +323,7 @@ public struct Sync {
     private static let greetingTimeout = Duration.seconds(4)
 
     /// A session's idle timeout.
-    func patience(with id: SessionID) -> Duration {
+    func timeout(with id: SessionID) -> Duration {
         if case .greeting? = own.first(where: { $0.id == id })?.state { return min(Self.greetingTimeout, configuration.sessionTimeout) }
         return configuration.sessionTimeout
     }

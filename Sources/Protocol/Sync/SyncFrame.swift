@@ -12,7 +12,7 @@ enum SyncFrame {
         case rows = 9
         case sample = 10
         case sketch = 11
-        case copy = 12
+        case snapshot = 12
         case wider = 13
     }
 
@@ -34,7 +34,7 @@ enum SyncFrame {
     case empties([EmptyVersions])
     /// Server: the end of a response; `remaining` did not fit. If the response omitted overwritten cells, `updates` has the states that
     /// have changed since the server last sent them.
-    case end(remaining: [ReadRequest.Want], news: StateFrame? = nil)
+    case end(remaining: [ReadRequest.Want], updates: StateFrame? = nil)
 
     /// Server: its rows for an audit question. An `end` frame follows.
     case rows(AuditAnswer)
@@ -45,7 +45,7 @@ enum SyncFrame {
     /// Server: the sketch was far too narrow; send one that is `Sketch.widening` times as wide.
     case wider
     /// Either side: part of a snapshot transfer.
-    case copy(CopyFrame)
+    case snapshot(SnapshotFrame)
 
     struct Greeting: Hashable, Sendable {
         var actor: ActorID
@@ -81,7 +81,7 @@ enum SyncFrame {
     /// Follows a sketch whose sender can provide a wider one.
     private static let widenMark: UInt8 = 0x57
     /// Precedes the updates in an `end` frame.
-    private static let newsMark: UInt8 = 1
+    private static let updatesMark: UInt8 = 1
 
     /// Reads a frame. Returns nil for a kind from a newer release, which is skipped.
     static func read(from frame: ByteReader) throws(MalformedInput) -> SyncFrame? {
@@ -111,8 +111,8 @@ enum SyncFrame {
             return .empties(empties)
         case .end:
             let remaining = try reader.readWants()
-            guard !reader.isAtEnd, try reader.readByte() == newsMark else { return .end(remaining: remaining) }
-            return .end(remaining: remaining, news: try StateFrame(from: &reader))
+            guard !reader.isAtEnd, try reader.readByte() == updatesMark else { return .end(remaining: remaining) }
+            return .end(remaining: remaining, updates: try StateFrame(from: &reader))
         case .rows: return .rows(try reader.readAuditAnswer())
         case .sample:
             let actors = try reader.readCount(limit: Int(Int32.max), of: "actors of a ledger")
@@ -121,7 +121,7 @@ enum SyncFrame {
             let sketch = try Sketch(from: &reader)
             return .sketch(sketch, canWiden: (try? reader.readByte()) == widenMark)
         case .wider: return .wider
-        case .copy: return try CopyFrame.read(from: &reader).map { .copy($0) }
+        case .snapshot: return try SnapshotFrame.read(from: &reader).map { .snapshot($0) }
         case nil: return nil
         }
     }
@@ -162,11 +162,11 @@ enum SyncFrame {
                 body.write(versions.actor)
                 body.writeVersionRange(versions.versions)
             }
-        case .end(let remaining, let news):
+        case .end(let remaining, let updates):
             body.write(Kind.end.rawValue)
             body.writeWants(remaining)
-            body.write(news == nil ? 0 : Self.newsMark)
-            news?.write(to: &body)
+            body.write(updates == nil ? 0 : Self.updatesMark)
+            updates?.write(to: &body)
         case .rows(let answer):
             body.write(Kind.rows.rawValue)
             body.write(answer)
@@ -180,8 +180,8 @@ enum SyncFrame {
             if canWiden { body.write(Self.widenMark) }
         case .wider:
             body.write(Kind.wider.rawValue)
-        case .copy(let frame):
-            body.write(Kind.copy.rawValue)
+        case .snapshot(let frame):
+            body.write(Kind.snapshot.rawValue)
             frame.write(to: &body)
         }
         writer.writeBytes(body.bytes)

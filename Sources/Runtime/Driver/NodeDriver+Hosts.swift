@@ -63,8 +63,8 @@ extension NodeDriver {
         send(.report(told, lags: lags))
     }
 
-    private func condition(now: Instant) -> MemberCondition {
-        var condition = MemberCondition()
+    private func condition(now: Instant) -> NodeHealth {
+        var condition = NodeHealth()
         condition.build = configuration.build
         condition.hasCaughtUp = watch?.company == .caughtUp
         condition.behind = ownCondition.arrears.behind
@@ -88,7 +88,7 @@ extension NodeDriver {
             host.lastHeard = report.member.state == .alive ? wall : history.lastAlive(report.member.record.actor) ?? report.since
             hosts[report.member.record.actor] = host
         }
-        for known in running?.node.knownConditions ?? [] where known.record.actor != actor {
+        for known in running?.node.memberHealth ?? [] where known.record.actor != actor {
             if hosts[known.record.actor] == nil, let departure = known.departure {
                 // It was gone before this process came; others remember it.
                 let attributes = MemberAttributes(host: known.host, region: known.region)
@@ -97,8 +97,8 @@ extension NodeDriver {
                 (host.member.since, host.lastHeard) = (time(of: departure.since), time(of: departure.since))
                 hosts[known.record.actor] = host
             }
-            hosts[known.record.actor]?.condition = known.condition
-            hosts[known.record.actor]?.toldAt = time(of: known.said)
+            hosts[known.record.actor]?.condition = known.health
+            hosts[known.record.actor]?.toldAt = time(of: known.publishedAt)
             hosts[known.record.actor]?.lags = known.lags
         }
         for record in running?.node.unheardMembers ?? [] where hosts[record.actor] == nil {

@@ -80,7 +80,7 @@ extension NodeDriver {
         // The new node knows of no copy, and would never drop one: a half-made one holds the write-ahead log back, and both take room.
         former.copies.stop()
         former.writer.perform(.snapshot(.dropTaken)) { _ in }
-        watch?.hear(CopyTask.dropTaken, now: .now)
+        watch?.hear(SnapshotTask.dropTaken, now: .now)
         let copies = CopyThread(former.readers.source)
         running = Running(
             node: node, transport: former.transport, writer: former.writer, readers: former.readers, recorder: nil, members: former.members,

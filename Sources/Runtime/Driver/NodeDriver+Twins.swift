@@ -5,7 +5,7 @@ import PatinaStore
 /// Somebody has copied this machine, or its database, and both run.
 extension NodeDriver {
     /// Has the writer do what the node has decided. Asks again and again, while the disk is full for example: nobody else would.
-    func carryOut(_ parting: Parting, _ writer: WriterThread, _ logger: Logger) {
+    func carryOut(_ parting: CloneResolution, _ writer: WriterThread, _ logger: Logger) {
         Task { [self] in
             var isTold = false
             while true {

@@ -12,16 +12,16 @@ struct Arrears {
 
     private struct Mark {
         var at: Instant
-        var lack: Lack
+        var lack: MissingVersionSummary
 
         /// Versions are given out in ascending order: what is missing below the highest of then was missing then.
-        func isOpen(beside now: Lack) -> Bool {
+        func isOpen(beside now: MissingVersionSummary) -> Bool {
             now.stored < lack.queued
                 || lack.spans.contains { actor, span in now.spans[actor].map { $0.lowerBound <= span.upperBound } ?? false }
         }
 
         /// What was on its way to the store may be among the versions that are missing now.
-        mutating func adopt(_ now: Lack) {
+        mutating func adopt(_ now: MissingVersionSummary) {
             guard lack.stored < lack.queued else { return }
             for (actor, span) in now.spans where span.upperBound > lack.spans[actor]?.upperBound ?? 0 { lack.spans[actor] = span }
         }
@@ -34,7 +34,7 @@ struct Arrears {
     /// The store has failed to write chunks, or refused one: they have left its queue, and are lacking as before.
     mutating func storeDropped() { hasStoreDropped = true }
 
-    mutating func look(at lack: Lack, now: Instant) {
+    mutating func look(at lack: MissingVersionSummary, now: Instant) {
         for index in marks.indices {
             if hasStoreDropped { marks[index].adopt(lack) }
             marks[index].lack.stored = lack.stored

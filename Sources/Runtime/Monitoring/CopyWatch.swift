@@ -11,7 +11,7 @@ struct CopyWatch {
     private(set) var progress: IncomingSnapshot?
     private var toldAt = Instant.zero
 
-    mutating func hear(_ news: CopyNews, now: Instant, _ logger: Logger) {
+    mutating func hear(_ news: SnapshotNotification, now: Instant, _ logger: Logger) {
         switch news {
         case .begun(let giver, let offset, let databaseBytes):
             if offset == 0, let progress, progress.bytes > 0 {
@@ -38,7 +38,7 @@ struct CopyWatch {
     }
 
     /// The store is given this to do.
-    mutating func hear(_ task: CopyTask, now: Instant, _ logger: Logger) {
+    mutating func hear(_ task: SnapshotTask, now: Instant, _ logger: Logger) {
         switch task {
         case .write(let offset, let piece):
             progress?.bytes = offset + UInt64(piece.count)

@@ -118,7 +118,7 @@ struct NodeWatch {
         }
     }
 
-    mutating func hear(_ task: CopyTask, now: Instant) { copies.hear(task, now: now, logger) }
+    mutating func hear(_ task: SnapshotTask, now: Instant) { copies.hear(task, now: now, logger) }
 
     /// Versions of others were merged, each so long after its commit.
     mutating func merged(_ lags: [(actor: ActorID, lag: Duration)], among members: @autoclosure () -> [Member], now: Instant) {

@@ -6,8 +6,8 @@ import PatinaStore
 /// writer nor queries wait for that. It is there while there is a task or a copy.
 final class CopyThread: Sendable {
     private struct Job: Sendable {
-        let task: CopyTask
-        let answer: @Sendable (CopyResult) -> Void
+        let task: SnapshotTask
+        let answer: @Sendable (SnapshotResult) -> Void
     }
 
     private struct State: Sendable {
@@ -23,7 +23,7 @@ final class CopyThread: Sendable {
     init(_ readers: ReaderSource) { self.readers = readers }
 
     /// - Parameter answer: called on the thread, unless it is stopped before.
-    func perform(_ task: CopyTask, answer: @escaping @Sendable (CopyResult) -> Void) {
+    func perform(_ task: SnapshotTask, answer: @escaping @Sendable (SnapshotResult) -> Void) {
         let isRunning = state.withLockSignalling { state in
             state.jobs.append(Job(task: task, answer: answer))
             defer { state.isRunning = true }

@@ -28,7 +28,7 @@ package enum Happening {
     /// A step of what the store does now and then.
     case storeMaintains(host: Int, life: Int)
     /// A process does what has to be done because another one runs on a copy of its database.
-    indirect case parts(host: Int, life: Int, Parting)
+    indirect case parts(host: Int, life: Int, CloneResolution)
     /// The log is moved into the database.
     case logMoves(host: Int, life: Int)
     case transactionArrives(source: Int)

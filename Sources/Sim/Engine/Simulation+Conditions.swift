@@ -15,7 +15,7 @@ extension Simulation {
     func tellCondition(at host: Host, life: Int) {
         guard host.life == life, let process = host.process else { return }
         let time = min(clock.now - .zero, scenario.duration - scenario.drain) + .seconds(host.index)
-        var condition = MemberCondition()
+        var condition = NodeHealth()
         condition.build = "life \(life)"
         condition.missingVersions = process.node.lack.versions
         condition.freeBytes = 1 << (30 + time.nanoseconds / Self.roomPeriod.nanoseconds % 8)

@@ -78,10 +78,10 @@ extension Simulation {
         if let store, scenario.hasDisks { configuration.attributes = configuration.attributes.with(store.life, former: store.former) }
         // A light node has nothing to copy, and an earlier build knows no copies.
         if store != nil, host.settings.machine.copies, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .copies)
+            configuration.attributes = configuration.attributes.with(features: .snapshots)
         }
         if host.settings.machine.tellsCondition, host.nextWire != .earlier {
-            configuration.attributes = configuration.attributes.with(features: .conditions)
+            configuration.attributes = configuration.attributes.with(features: .healthReports)
         }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.life)))

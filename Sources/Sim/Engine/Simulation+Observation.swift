@@ -72,7 +72,7 @@ extension Host: ObservedNode {
     package var members: [Member] { process?.node.members ?? [] }
     package var aliveMembers: [MemberRecord] { process?.node.aliveMembers ?? [] }
     package var ownAttributes: MemberAttributes? { wire == .earlier ? nil : process?.node.configuration.attributes }
-    package func condition(of actor: ActorID) -> MemberCondition? { process?.node.condition(of: actor)?.condition }
+    package func condition(of actor: ActorID) -> NodeHealth? { process?.node.health(of: actor)?.health }
     package var tellsCondition: Bool { settings.machine.tellsCondition && wire != .earlier }
 }
 

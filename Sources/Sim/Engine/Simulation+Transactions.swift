@@ -85,7 +85,7 @@ extension Simulation {
         }
         if let shelf { for case .success(let outcome) in results where outcome.version != nil { shelf.add(outcome.chunks) } }
         chargeSyncs(to: host)
-        for point in store.chaos.takeStruck() { referee.metrics.struck(point) }
+        for point in store.chaos.takeFired() { referee.metrics.struck(point) }
         return results
     }
 

@@ -26,12 +26,12 @@ extension Simulation {
     }
 
     /// It waits for its turn at the writer.
-    func schedule(_ parting: Parting, at host: Host) {
+    func schedule(_ parting: CloneResolution, at host: Host) {
         guard mutant != .twinOverlooked, mutant != .twinUnheardOf || parting.address != nil else { return }
         heap.push(.parts(host: host.index, life: host.life, parting), at: write(at: host).nanoseconds)
     }
 
-    func carryOut(_ parting: Parting, at host: Host, life: Int) {
+    func carryOut(_ parting: CloneResolution, at host: Host, life: Int) {
         guard host.life == life, let store = host.process?.store else { return }
         trace.record(.upkeep, host: host.index, at: clock.now)
         var parting = parting

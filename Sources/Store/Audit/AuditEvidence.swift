@@ -34,7 +34,7 @@ struct AuditEvidence {
     func doubt(
         about own: AuditedRow, madeOf marks: [AuditedRow.Mark], causalLength: UInt64? = nil, times: [AuditedRow.Origin] = [],
         reach: Int64 = 0
-    ) throws(StoreError) -> AuditDoubt? {
+    ) throws(StoreError) -> AuditUncertainty? {
         if try isDropped(own, marks) { return .dropped }
         if own.isThere { return try isOfFormerLife(marks, beside: own, times, reach) ? .forgotten : nil }
         let hasForgotten = causalLength ?? 0 < collected.length

@@ -19,7 +19,7 @@ struct RowRepairer {
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the table cannot have the key") }
         let audited = AuditedTable(table)
         var isOutdated = false
-        var doubt: AuditDoubt?
+        var doubt: AuditUncertainty?
         do throws(StoreError) {
             try owner.write(changesMemory: true) { () throws(StoreError) in
                 guard replica.crashGuard.admit(GuardedWork(table: table.name, key: wanted.key)) else {

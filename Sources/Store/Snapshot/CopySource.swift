@@ -26,10 +26,10 @@ package final class CopySource {
     package var isIdle: Bool { spool == nil }
 
     /// Never fails: whether the storage is broken is for the writer to find out.
-    package func perform(_ task: CopyTask) -> CopyResult { perform(task, writer: nil) }
+    package func perform(_ task: SnapshotTask) -> SnapshotResult { perform(task, writer: nil) }
 
     /// - Parameter writer: reads in place of a connection of its own. It has other things to do, so a copy is made in one step then.
-    func perform(_ task: CopyTask, writer: ClockTables?) -> CopyResult {
+    func perform(_ task: SnapshotTask, writer: ClockTables?) -> SnapshotResult {
         do throws(StoreError) {
             switch task {
             case .estimate(let wants):
@@ -53,10 +53,10 @@ package final class CopySource {
         }
     }
 
-    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> CopyResult {
+    private func make(isFirst: Bool, _ writer: ClockTables?) throws(StoreError) -> SnapshotResult {
         if isFirst {
             drop()
-            let spool = CopySpool(beside: location, memory: CopyTask.bytesInStep)
+            let spool = CopySpool(beside: location, memory: SnapshotTask.bytesInStep)
             self.spool = spool
             if writer != nil {
                 try inSnapshot(writer) { (clocks) throws(StoreError) in
@@ -82,10 +82,10 @@ package final class CopySource {
         return index.bytes
     }
 
-    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> CopyFacts {
+    private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> SnapshotEstimate {
         try clocks.checkPlainForCopy()
         let connection = clocks.connection
-        var facts = CopyFacts(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
+        var facts = SnapshotEstimate(shape: clocks.catalog.copyShape, room: SpoolBytes.room(beside: location))
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")
         facts.databaseBytes = UInt64(clamping: pages * (try connection.integer("PRAGMA page_size")))
         // By their ids, so that no version is looked at twice, whatever is asked.

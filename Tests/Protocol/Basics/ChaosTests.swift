@@ -4,7 +4,7 @@ import Testing
 @testable import PatinaProtocol
 
 @Suite struct ChaosTests {
-    private func strikes(_ configuration: ChaosConfiguration, at point: ChaosPoint, _ count: Int = 10_000) -> [Int] {
+    private func fires(_ configuration: ChaosConfiguration, at point: ChaosPoint, _ count: Int = 10_000) -> [Int] {
         var chaos = Chaos(configuration, random: Random(seed: 7))
         return (0..<count).filter { _ in chaos.point(point) }
     }
@@ -12,22 +12,22 @@ import Testing
     @Test("chaos: nothing is on by itself, and a point that is off never strikes")
     func off() {
         #expect(!NodeConfiguration.quiet.chaos.isOn)
-        #expect(strikes(ChaosConfiguration(), at: .answerCut).isEmpty)
-        #expect(strikes(ChaosConfiguration(points: [.answerCut], fire: 1_000_000), at: .roundSkipped).isEmpty)
-        #expect(strikes(ChaosConfiguration(points: [.answerCut], fire: 0), at: .answerCut).isEmpty)
+        #expect(fires(ChaosConfiguration(), at: .answerCut).isEmpty)
+        #expect(fires(ChaosConfiguration(points: [.answerCut], fire: 1_000_000), at: .roundSkipped).isEmpty)
+        #expect(fires(ChaosConfiguration(points: [.answerCut], fire: 0), at: .answerCut).isEmpty)
     }
 
     @Test("chaos: a point that is to strike often does so every second time, and no other does")
     func often() {
         let configuration = ChaosConfiguration(points: [.answerCut, .roundSkipped], fire: 10_000, often: [.answerCut, .stateSplit])
-        #expect((4_800...5_200).contains(strikes(configuration, at: .answerCut).count))
-        #expect((50...150).contains(strikes(configuration, at: .roundSkipped).count))
-        #expect(strikes(configuration, at: .stateSplit).isEmpty)
+        #expect((4_800...5_200).contains(fires(configuration, at: .answerCut).count))
+        #expect((50...150).contains(fires(configuration, at: .roundSkipped).count))
+        #expect(fires(configuration, at: .stateSplit).isEmpty)
     }
 
     @Test("chaos: a point strikes as often as it should, whatever other points are on")
     func streams() {
-        let alone = strikes(ChaosConfiguration(points: [.answerCut], fire: 100_000), at: .answerCut)
+        let alone = fires(ChaosConfiguration(points: [.answerCut], fire: 100_000), at: .answerCut)
         #expect((850...1_150).contains(alone.count))
         var among = Chaos(ChaosConfiguration(points: ChaosPoint.allCases, fire: 100_000), random: Random(seed: 7))
         let together = (0..<10_000).filter { _ in
@@ -35,7 +35,7 @@ import Testing
             return among.point(.answerCut)
         }
         #expect(together == alone)
-        #expect(among.takeStruck().count { $0 == .answerCut } == alone.count && among.takeStruck().isEmpty)
+        #expect(among.takeFired().count { $0 == .answerCut } == alone.count && among.takeFired().isEmpty)
     }
 }
 

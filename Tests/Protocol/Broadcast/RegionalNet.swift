@@ -64,7 +64,7 @@ final class RegionalNet {
                 _ = table.insert(entry)
             }
             let context = NodeContext(
-                members: table, ledger: VersionLedger(), intake: Intake(limits: Limits()),
+                members: table, ledger: VersionLedger(), applyQueue: ApplyQueue(limits: Limits()),
                 traits: [MemberTraits()] + attributes.map(MemberTraits.init))
             hosts.append(Host(machine: Broadcast(configuration: configuration, random: Random(seed: UInt64(number))), context: context))
         }

@@ -190,9 +190,9 @@ import Testing
     func repeated() throws {
         let net = RegionalNet(30, regions: 3)
         net.write(at: 0)
-        let duty = try #require(net.sent.first { $0.head?.route.duty == .world })
+        let assignment = try #require(net.sent.first { $0.head?.route.assignment == .world })
         let before = net.sent.count
-        net.handle(.received(ByteReader(duty.bytes.dropFirst(Envelope.overhead)), from: Sample.address(0)), at: duty.to)
+        net.handle(.received(ByteReader(assignment.bytes.dropFirst(Envelope.overhead)), from: Sample.address(0)), at: assignment.to)
         net.run()
         #expect(net.sent[before...].map(\.to) == [0])
     }
@@ -204,7 +204,7 @@ import Testing
         var configuration = Sample.configuration(0)
         configuration.generation = 2
         #expect(Node(configuration: configuration, ledger: VersionLedger(), members: saved).aliveMembers.map(\.generation) == [3])
-        #expect(MemberList.sample(of: Sample.table(500), by: Sample.actor(0), limit: 4).contains(Sample.record(0)))
+        #expect(PersistedMembers.sample(of: Sample.table(500), by: Sample.actor(0), limit: 4).contains(Sample.record(0)))
     }
 
     @Test("regional trees: a version of several chunks goes once to each, and leaves the links of the first tree free")
@@ -247,6 +247,6 @@ import Testing
             net.handle(.received(ByteReader(bytes), from: Sample.address(sample.from)), at: sample.to)
             net.run()
         }
-        #expect(net.hosts.allSatisfy { $0.machine.handovers.count == 0 })
+        #expect(net.hosts.allSatisfy { $0.machine.relays.count == 0 })
     }
 }

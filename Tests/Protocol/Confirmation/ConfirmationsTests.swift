@@ -48,7 +48,7 @@ import Testing
                 guard case .sendMessage(let address, let bytes) = effect else { return nil }
                 var reader = ByteReader(bytes)
                 guard (try? Envelope.read(from: &reader)) != nil,
-                    case .errand(let list, let asked)? = try? BroadcastRecord.read(from: &reader)
+                    case .indirectQuestion(let list, let asked)? = try? BroadcastRecord.read(from: &reader)
                 else { return nil }
                 return list.actor == Sample.actor(0) ? (asked, address) : nil
             }
@@ -199,12 +199,12 @@ import Testing
         #expect(asker.errands.isEmpty)
         for member in 1...3 { asker.answer(by: member, 5) }
         asker.wait(until: .seconds(1))
-        #expect(asker.errands.count == Errands.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
+        #expect(asker.errands.count == IndirectQuestions.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
         #expect(asker.errands.allSatisfy { $0.messenger != Sample.address(4) })
         asker.answer(by: 4, 5, over: 2)
         #expect(asker.told?.missing == [])
         asker.ask(.all, version: 6, among: members(1...4))
-        #expect(asker.errands.count == Errands.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
+        #expect(asker.errands.count == IndirectQuestions.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
         // It is heard again.
         asker.answer(by: 4, 6)
         asker.ask(.all, version: 7, among: members(1...4))

@@ -23,7 +23,7 @@ import Testing
         #expect(take(bench) == nil)
         bench.receive(.gossip, from: 1, claims: [Bench.claim(2, .suspect, by: [1])])
         #expect(take(bench) == nil)
-        bench.now = bench.now + UnseenMembers.patience
+        bench.now = bench.now + PendingMemberChanges.timeout
         #expect(take(bench) == [2: .suspect])
         bench.now = bench.now + .seconds(3)
         bench.receive(.gossip, from: 1, claims: [Bench.claim(2, .down)])

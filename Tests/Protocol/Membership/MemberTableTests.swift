@@ -125,27 +125,27 @@ import Testing
     @Test("member list: a large cluster is sampled, each node keeps others, and few changes of the members change the sample")
     func sample() {
         let table = MemberTable((0..<1_000).map(record))
-        let sample = MemberList.sample(of: table, by: record(1).actor, limit: 100)
+        let sample = PersistedMembers.sample(of: table, by: record(1).actor, limit: 100)
         #expect(sample.count == 100)
         #expect(sample == sample.sorted { $0.actor < $1.actor })
         #expect(Set(sample).isSubset(of: Set(table)))
-        #expect(Set(MemberList.sample(of: table, by: ActorID(high: 1, low: 99), limit: 100)).intersection(sample).count < 50)
+        #expect(Set(PersistedMembers.sample(of: table, by: ActorID(high: 1, low: 99), limit: 100)).intersection(sample).count < 50)
         var grown = table
         for number in 1_000..<1_010 { _ = grown.insert(entry(number)) }
-        #expect(Set(MemberList.sample(of: grown, by: record(1).actor, limit: 100)).intersection(sample).count >= 90)
-        #expect(MemberList.sample(of: table, by: record(1).actor, limit: 1_000) == Array(table))
+        #expect(Set(PersistedMembers.sample(of: grown, by: record(1).actor, limit: 100)).intersection(sample).count >= 90)
+        #expect(PersistedMembers.sample(of: table, by: record(1).actor, limit: 1_000) == Array(table))
     }
     @Test("member list: those that should be there and are not are kept as well, and have a share of a long list")
     func absent() {
         let (table, absent) = (MemberTable((0..<200).map(record)), (200..<260).map(record))
         let own = record(1).actor
-        #expect(MemberList.sample(of: table, absent: absent, by: own, limit: 260).count == 260)
-        let some = MemberList.sample(of: table, absent: absent, by: own, limit: 100)
+        #expect(PersistedMembers.sample(of: table, absent: absent, by: own, limit: 260).count == 260)
+        let some = PersistedMembers.sample(of: table, absent: absent, by: own, limit: 100)
         #expect(some.count == 100 && Set(some).intersection(absent).count == 25)
         #expect(some == some.sorted { $0.actor < $1.actor })
-        let most = MemberList.sample(of: table, absent: Array(absent.prefix(3)), by: own, limit: 100)
+        let most = PersistedMembers.sample(of: table, absent: Array(absent.prefix(3)), by: own, limit: 100)
         #expect(most.count == 100 && Set(most).intersection(absent).count == 3)
-        let alone = MemberList.sample(of: MemberTable(own: record(1)), absent: absent, by: own, limit: 20)
+        let alone = PersistedMembers.sample(of: MemberTable(own: record(1)), absent: absent, by: own, limit: 20)
         #expect(alone.count == 20 && alone.contains(record(1)))
     }
 }

@@ -10,7 +10,7 @@ import Testing
     static let bodies: [MembershipPacket.Body] = [
         .ping(sequence: 300, target: Bench.record(2).actor, digest: Fingerprint(high: 1, low: 2)),
         .acknowledgement(sequence: .max, subject: Bench.record(2).actor, digest: .zero),
-        .pingRequest(sequence: 1, target: Bench.record(2).actor, address: Bench.record(2).address, patience: .milliseconds(400)),
+        .pingRequest(sequence: 1, target: Bench.record(2).actor, address: Bench.record(2).address, timeout: .milliseconds(400)),
         .negativeAcknowledgement(sequence: 0), .gossip, .announce, .compare(Fingerprint(high: 9, low: 8)),
         .list(wantsAnswer: true), .list(wantsAnswer: false), .compare(.zero, attributes: Fingerprint(high: 1, low: 2)),
         .list(wantsAnswer: true, attributes: Fingerprint(high: 3, low: 4)),
@@ -218,7 +218,7 @@ import Testing
         let sequence = random.below(50) == 0 ? random.next() : UInt64(random.below(20))
         let bodies: [MembershipPacket.Body] = [
             .ping(sequence: sequence, target: actor, digest: .zero), .acknowledgement(sequence: sequence, subject: actor, digest: .zero),
-            .pingRequest(sequence: sequence, target: actor, address: address, patience: .milliseconds(random.below(3_600_000))),
+            .pingRequest(sequence: sequence, target: actor, address: address, timeout: .milliseconds(random.below(3_600_000))),
             .negativeAcknowledgement(sequence: sequence), .gossip, .announce, .compare(.zero), .list(wantsAnswer: random.below(2) == 0),
         ]
         func counter(_ random: inout Random) -> UInt64 { random.below(200) == 0 ? MemberClaim.counterLimit : UInt64(random.below(4)) }

@@ -139,20 +139,20 @@ import Testing
     }
 
     @Test("configuration: nonsense is raised to the nearest sense")
-    func sane() {
+    func validated() {
         var configuration = MembershipConfiguration()
-        #expect(configuration.sane == configuration)
+        #expect(configuration.validated == configuration)
         configuration.probePeriod = .zero
         configuration.probeTimeoutCap = .zero
         configuration.gossipPeriod = .seconds(-1)
         configuration.confirmations = 99
         configuration.announceCap = .seconds(1)
-        let sane = configuration.sane
-        #expect(sane.probePeriod > .zero)
-        #expect(sane.probeTimeoutCap == sane.probeTimeoutFloor)
-        #expect(sane.gossipPeriod > .zero)
-        #expect(sane.confirmations == 3)
-        #expect(sane.announceCap == sane.announceFloor)
+        let validated = configuration.validated
+        #expect(validated.probePeriod > .zero)
+        #expect(validated.probeTimeoutCap == validated.probeTimeoutFloor)
+        #expect(validated.gossipPeriod > .zero)
+        #expect(validated.confirmations == 3)
+        #expect(validated.announceCap == validated.announceFloor)
     }
 
     @Test("bit width: is the ceiling of the logarithm of one more")

@@ -60,7 +60,7 @@ import Testing
             #expect(request.address != record.address)
             #expect(
                 request.packet.body
-                    == .pingRequest(sequence: sequence, target: record.actor, address: record.address, patience: .milliseconds(500)))
+                    == .pingRequest(sequence: sequence, target: record.actor, address: record.address, timeout: .milliseconds(500)))
         }
         let stream = try #require(asked.first { $0.reliably })
         #expect(stream.address == record.address)
@@ -182,7 +182,7 @@ import Testing
         bench.meet(2)
         let (asker, target) = (Bench.record(1), Bench.record(2))
         let request = MembershipPacket.Body.pingRequest(
-            sequence: 5, target: target.actor, address: target.address, patience: .milliseconds(500))
+            sequence: 5, target: target.actor, address: target.address, timeout: .milliseconds(500))
         let outputs = bench.receive(request, from: 1)
         let ping = try #require(outputs.packets.first)
         #expect(ping.address == target.address)
@@ -207,7 +207,7 @@ import Testing
         let bench = MembershipBench()
         bench.meet(2)
         let target = Bench.record(2)
-        let request = MembershipPacket.Body.pingRequest(sequence: 5, target: target.actor, address: target.address, patience: .seconds(1))
+        let request = MembershipPacket.Body.pingRequest(sequence: 5, target: target.actor, address: target.address, timeout: .seconds(1))
         bench.receive(request, from: 1)
         let sequence = bench.machine.prober.lastSequence
         let second = bench.fire(.relayTimeout(sequence: sequence), after: .milliseconds(600))
@@ -225,12 +225,12 @@ import Testing
         let target = Bench.record(2)
         for sequence in 1...3 as ClosedRange<UInt64> {
             let request = MembershipPacket.Body.pingRequest(
-                sequence: sequence, target: target.actor, address: target.address, patience: .seconds(1))
+                sequence: sequence, target: target.actor, address: target.address, timeout: .seconds(1))
             let answered = bench.receive(request, from: 1).packets.first?.packet.body == .negativeAcknowledgement(sequence: sequence)
             #expect(answered == (sequence == 3))
         }
         let me = Bench.record(0)
-        let request = MembershipPacket.Body.pingRequest(sequence: 9, target: me.actor, address: me.address, patience: .seconds(1))
+        let request = MembershipPacket.Body.pingRequest(sequence: 9, target: me.actor, address: me.address, timeout: .seconds(1))
         let answer = bench.receive(request, from: 1).packets.first?.packet.body
         #expect(answer == .acknowledgement(sequence: 9, subject: me.actor, digest: .zero))
     }

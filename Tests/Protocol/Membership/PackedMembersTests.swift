@@ -76,7 +76,7 @@ import Testing
             MembershipPacket(sender: Bench.record(1), incarnation: 0, attributes: attributes.bytes[...], body: body)
         }
         let bodies: [MembershipPacket.Body] = [
-            .offer(isCrowd: true), .summary(.init(link: .asked, salt: 7, sums: [1, 2, 3, .max])),
+            .offer(isJoinStorm: true), .summary(.init(link: .asked, salt: 7, sums: [1, 2, 3, .max])),
             .keys(.init(link: .granted, salt: .max, buckets: (0..<16).map { $0 % 3 == 0 }, keys: [0, 5, 5, .max])),
             .entries(.init(salt: 9, wanted: [1, 300], members: drawn(3, using: &random))),
         ]
@@ -87,7 +87,7 @@ import Testing
             let bench = MembershipBench(attributes: attributes)
             bench.handle(.started)
             bench.handle(.messageReceived(packet(.entries(.init(members: drawn(30, using: &random)))).encoded[...], from: bench.source))
-            #expect(bench.machine.crowd.isOn)
+            #expect(bench.machine.joinStorm.isOn)
             for round in 0..<100 {
                 var changed = bytes
                 changed[random.below(bytes.count)] = UInt8(truncatingIfNeeded: random.next() >> random.below(UInt64(64)))

@@ -69,13 +69,13 @@ import Testing
         let cluster = TestCluster(5)
         #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined } != nil)
         let (members, ledger) = (cluster.members[0].node.membership.members, VersionLedger())
-        var peers = LevelPeers(isNew: false)
+        var peers = CaughtUpTracker(isNew: false)
         for number in 1...3 { peers.add(Sample.actor(number)) }
         #expect(peers.suffice(among: members, ledger, hasDifferences: false))
         for asked in [Instant.zero, .zero + .seconds(20)] { peers.isBehind(Sample.actor(4), lacking: 1, isFar: false, ledger, now: asked) }
-        peers.age(to: .zero + LevelPeers.patience, sessions: [])
+        peers.age(to: .zero + CaughtUpTracker.timeout, sessions: [])
         #expect(!peers.suffice(among: members, ledger, hasDifferences: false))
-        peers.age(to: .zero + .seconds(20) + LevelPeers.patience, sessions: [])
+        peers.age(to: .zero + .seconds(20) + CaughtUpTracker.timeout, sessions: [])
         #expect(peers.suffice(among: members, ledger, hasDifferences: false))
     }
 }

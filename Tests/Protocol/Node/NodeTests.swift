@@ -200,8 +200,8 @@ import Testing
     // MARK: Members
 
     @Test("node: members are persisted once after a wave of changes, again after a failure, and not when nothing changed")
-    func memberList() throws {
-        var list = MemberList(saved: [Sample.record(0)])
+    func persistedMembers() throws {
+        var list = PersistedMembers(saved: [Sample.record(0)])
         #expect(list.next([Sample.record(0)]) == nil)
         #expect(list.next(Sample.members(3)) == Sample.members(3))
         #expect(list.next(Sample.members(4)) == nil, "one write at a time")

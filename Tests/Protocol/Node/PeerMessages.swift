@@ -34,7 +34,7 @@ struct PeerMessages {
     private init(_ choices: Choices) {
         self.choices = choices
         count = 1 + self.choices.below(Self.mostNodes)
-        cluster = TestCluster(count) { $0.attributes = MemberAttributes(features: .conditions) }
+        cluster = TestCluster(count) { $0.attributes = MemberAttributes(features: .healthReports) }
         cluster.keepsMeasurements = false
         let (opened, count) = (opened, count)
         cluster.filter = { node, effect in
@@ -118,7 +118,7 @@ struct PeerMessages {
             case 3:
                 .pingRequest(
                     sequence: choices.counter(), target: actor(), address: address(),
-                    patience: .milliseconds(Int64(clamping: choices.counter() / 1_000_000)))
+                    timeout: .milliseconds(Int64(clamping: choices.counter() / 1_000_000)))
             case 4: .negativeAcknowledgement(sequence: choices.counter())
             case 5: .announce
             case 6: .compare(fingerprint(), attributes: choices.one(in: 2) ? fingerprint() : nil)
@@ -154,7 +154,7 @@ struct PeerMessages {
             default:
                 let holder = choices.one(in: 2) ? actor() : nil
                 let list = VersionList(address: address(), actor: actor(), versions: (0..<choices.below(5)).map { _ in choices.counter() })
-                writer.write(holder == nil ? .question : choices.one(in: 3) ? .errand : .confirmation, by: holder, list)
+                writer.write(holder == nil ? .question : choices.one(in: 3) ? .indirectQuestion : .confirmation, by: holder, list)
             }
         }
         return writer.bytes
@@ -162,20 +162,20 @@ struct PeerMessages {
 
     /// A message about conditions, or what the engine says of them.
     private mutating func conditions() -> Event {
-        var condition = MemberCondition()
+        var condition = NodeHealth()
         (condition.missingVersions, condition.freeBytes) = (choices.counter(), choices.counter())
         condition.problems = [.init(kind: "disk", text: String(decoding: choices.text(upTo: 8), as: UTF8.self), since: choices.counter())]
-        let words = ConditionWords(condition, of: Member(record: record(), incarnation: 0, state: .alive))
+        let words = EncodedHealthReport(condition, of: Member(record: record(), incarnation: 0, state: .alive))
         let items = (0..<choices.below(4)).map { _ in
-            ConditionItem(
-                actor: actor(), stamp: ConditionStamp(generation: choices.counter(), serial: choices.counter()), age: duration(),
-                state: Member.State(rawValue: UInt8(choices.below(4))) ?? .alive, goneFor: duration(), words: words)
+            HealthUpdate(
+                actor: actor(), stamp: HealthStamp(generation: choices.counter(), serial: choices.counter()), age: duration(),
+                state: Member.State(rawValue: UInt8(choices.below(4))) ?? .alive, goneFor: duration(), report: words)
         }
-        let body: ConditionMessage.Body
+        let body: HealthMessage.Body
         switch choices.below(9) {
         case 0: return Event(.command(.report(condition)))
         case 1: return Event(.command(.requestLags))
-        case 2: body = .news(items)
+        case 2: body = .updates(items)
         case 3: body = .sums((0..<(1 << choices.below(4))).map { _ in UInt32(truncatingIfNeeded: choices.counter()) })
         case 4:
             body = .stamps(bits: choices.below(10), buckets: choices.text(upTo: 2), items.map { .init(actor: $0.actor, stamp: $0.stamp) })
@@ -184,7 +184,7 @@ struct PeerMessages {
         case 7: body = .lagQuestion
         default: body = .lags([ArrivalLag(.host(actor()), median: duration(), percentile99: duration())])
         }
-        return .messageReceived(from: address(), bytes: ConditionMessage(from: actor(), at: address(), body).bytes(cluster: 7))
+        return .messageReceived(from: address(), bytes: HealthMessage(from: actor(), at: address(), body).bytes(cluster: 7))
     }
 
     private mutating func duration() -> Duration { .nanoseconds(Int64(clamping: choices.counter())) }
@@ -234,7 +234,7 @@ struct PeerMessages {
         case 3: request()
         case 4, 5: .chunk(chunk())
         case 6: .empties((0..<choices.below(4)).map { _ in EmptyVersions(actor: actor(), versions: versions()) })
-        case 7: .end(remaining: wants(), news: choices.one(in: 2) ? state() : nil)
+        case 7: .end(remaining: wants(), updates: choices.one(in: 2) ? state() : nil)
         case 8: .sample(.fine(of: ledger()), actors: Int(min(choices.counter(), UInt64(Int32.max))))
         case 9: choices.below(8) == 0 ? .wider : .sketch(Sketch(of: ledger(), width: 1 + choices.below(8)), canWiden: choices.below(2) == 0)
         default: .rows(AuditAnswer())

@@ -36,9 +36,9 @@ enum Sample {
     }
 
     static func context(
-        _ count: Int, ledger: VersionLedger = VersionLedger(), intake: Intake = Intake(limits: Limits())
+        _ count: Int, ledger: VersionLedger = VersionLedger(), applyQueue: ApplyQueue = ApplyQueue(limits: Limits())
     ) -> NodeContext {
-        NodeContext(members: table(count), ledger: ledger, intake: intake)
+        NodeContext(members: table(count), ledger: ledger, applyQueue: applyQueue)
     }
 }
 

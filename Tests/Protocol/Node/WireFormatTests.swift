@@ -50,10 +50,10 @@ import Testing
 
     private static let conditionNews: [UInt8] = {
         let member = Member(record: Sample.record(2), incarnation: 0, state: .alive, attributes: MemberAttributes(host: "b", region: "ams"))
-        let item = ConditionItem(
-            actor: member.record.actor, stamp: ConditionStamp(generation: 1, serial: 300), age: .milliseconds(20),
-            words: ConditionWords(.sample, of: member))
-        return ConditionMessage(from: actor, at: Sample.address(1), .news([item])).bytes(cluster: 7)
+        let item = HealthUpdate(
+            actor: member.record.actor, stamp: HealthStamp(generation: 1, serial: 300), age: .milliseconds(20),
+            report: EncodedHealthReport(.sample, of: member))
+        return HealthMessage(from: actor, at: Sample.address(1), .updates([item])).bytes(cluster: 7)
     }()
 
     private static let state: SyncFrame = {
@@ -110,16 +110,16 @@ import Testing
         var routed = broadcast.writer()
         let ticket = Ticket(address: Address(ipv4: 0x0A00_0009, port: 4_001), number: 300)
         routed.write(
-            RoutedHead(route: ChunkRoute(tree: .second, duty: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
+            RoutedHead(route: ChunkRoute(tree: .second, assignment: .region(0xAB_CDEF)), ticket: ticket, count: 1), chunks: [1] + chunk.bytes)
         var receipt = broadcast.writer()
-        receipt.write(receipt: 300, from: Sample.actor(2))
+        receipt.write(acknowledgement: 300, from: Sample.actor(2))
         let versions = VersionList(address: Address(ipv4: 0x0A00_0009, port: 4_001), actor: actor, versions: [5, 300])
         var question = broadcast.writer()
         question.write(.question, versions)
         var confirmation = broadcast.writer()
         confirmation.write(.confirmation, by: Sample.actor(2), versions)
         var errand = broadcast.writer()
-        errand.write(.errand, by: Sample.actor(2), versions)
+        errand.write(.indirectQuestion, by: Sample.actor(2), versions)
         let request = ReadRequest(
             wants: [.versions(actor, 5...10), .sequences(actor, version: 400, IntervalSet(0...4))], byteLimit: 1 << 20)
         var ledger = VersionLedger()

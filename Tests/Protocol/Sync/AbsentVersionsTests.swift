@@ -112,9 +112,9 @@ struct AbsentVersionsTests {
     @Test("absent versions: what an actor said that it skipped counts also when its next process says something else")
     func earlierWord() throws {
         var absent = AbsentVersions(own: own)
-        absent.memberSpoke(other, MemberLife(startedAt: 1, floor: 4_096, homeFloor: 0, head: 1))
-        absent.memberSpoke(other, MemberLife(startedAt: 2, floor: 8_192, homeFloor: 0, head: 4_097))
-        absent.memberSpoke(other, nil)
+        absent.memberStarted(other, MemberLife(startedAt: 1, floor: 4_096, homeFloor: 0, head: 1))
+        absent.memberStarted(other, MemberLife(startedAt: 2, floor: 8_192, homeFloor: 0, head: 4_097))
+        absent.memberStarted(other, nil)
         #expect(try missing(absent, ledger(other, 1...1, 4_097...4_097, 8_193...8_193), other) == [])
     }
 

@@ -141,10 +141,10 @@ import Testing
             .sample(.fine(of: ledger), actors: 300),
             .sketch(Sketch(of: ledger, width: 2)),
             .wider,
-            .copy(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, copy: 3, offset: 2_048, wants: wants))),
-            .copy(.decline(.noRoom)), .copy(.offer(copy: 3, offset: 2_048, databaseBytes: 1 << 30)),
-            .copy(.piece([1, 2, 3], isLast: true)),
-            .copy(.more),
+            .snapshot(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, copy: 3, offset: 2_048, wants: wants))),
+            .snapshot(.decline(.noRoom)), .snapshot(.offer(copy: 3, offset: 2_048, databaseBytes: 1 << 30)),
+            .snapshot(.piece([1, 2, 3], isLast: true)),
+            .snapshot(.more),
         ]
     }()
 

@@ -19,7 +19,7 @@ import Testing
     ) throws -> SessionID {
         let id = try #require(harness.openSession(with: peer, digest: digest ?? theirs))
         harness.receive(id, state([ActorState(actor: Sample.actor(9), head: head)]), isFirst: true)
-        harness.askOn()
+        harness.sendRequests()
         return id
     }
 
@@ -52,7 +52,7 @@ import Testing
         harness.handle(.ledgerChanged)
         harness.handle(.digestHeard(older, from: Sample.actor(1)))
         #expect(harness.scheduled.isEmpty)
-        #expect(harness.sync.book.differences.isEmpty)
+        #expect(harness.sync.peerDigests.differences.isEmpty)
     }
 
     @Test("sync: a difference that broadcast makes good in time opens no session")
@@ -121,9 +121,9 @@ import Testing
             let id = try #require(harness.openSession(with: 1, digest: theirs))
             openedAt.append(harness.now)
             harness.receive(id, state([ActorState(actor: Sample.actor(9), head: 1)]), isFirst: true)
-            harness.askOn()
+            harness.sendRequests()
             harness.receive(id, .end(remaining: []))
-            harness.askOn()
+            harness.sendRequests()
             #expect(harness.finished == [id])
             harness.handle(.sessionFinished(id))
         }
@@ -139,7 +139,7 @@ import Testing
         let id = try #require(harness.openSession(with: 1, digest: theirs))
         harness.receive(id, .equal, isFirst: true)
         #expect(harness.finished == [id])
-        #expect(harness.sync.book.differences.isEmpty)
+        #expect(harness.sync.peerDigests.differences.isEmpty)
         harness.handle(.sessionFinished(id))
         #expect(harness.sync.own.isEmpty)
     }
@@ -151,10 +151,10 @@ import Testing
         let harness = SyncHarness(ledger: ledger)
         let id = try #require(harness.openSession(with: 1, digest: theirs))
         harness.receive(id, state([ActorState(actor: Sample.actor(9), head: 5)]), isFirst: true)
-        harness.askOn()
+        harness.sendRequests()
         #expect(harness.finished == [id])
         harness.handle(.digestHeard(theirs, from: Sample.actor(2)))
-        #expect(harness.sync.book.differences.isEmpty)
+        #expect(harness.sync.peerDigests.differences.isEmpty)
     }
 
     @Test("sync: what the server has is asked for, after all of its state is there")
@@ -162,10 +162,10 @@ import Testing
         let harness = SyncHarness()
         let id = try #require(harness.openSession(with: 1, digest: theirs))
         harness.receive(id, state([ActorState(actor: Sample.actor(8), head: 2)], isLast: false), isFirst: true)
-        harness.askOn()
+        harness.sendRequests()
         #expect(try harness.requested == nil)
         harness.receive(id, state([ActorState(actor: Sample.actor(9), head: 3)]))
-        harness.askOn()
+        harness.sendRequests()
         #expect(try harness.requested == [.versions(Sample.actor(8), 1...2), .versions(Sample.actor(9), 1...3)])
     }
 
@@ -176,17 +176,17 @@ import Testing
         let chunks = (1...10).map { Sample.chunk(9, UInt64($0)) }
         harness.receive(id, .chunk(chunks[9]), .chunk(chunks[8]), .chunk(chunks[7]), .end(remaining: [.versions(Sample.actor(9), 1...7)]))
         #expect(harness.arrived == chunks[7...9].reversed())
-        for chunk in harness.arrived { _ = harness.context.intake.offer(chunk) }
-        harness.askOn()
+        for chunk in harness.arrived { _ = harness.context.applyQueue.offer(chunk) }
+        harness.sendRequests()
         #expect(try harness.requested == nil)
-        _ = harness.context.intake.nextOperation(token: StoreToken(0))
-        _ = harness.context.intake.answered(StoreToken(0))
+        _ = harness.context.applyQueue.nextOperation(token: StoreToken(0))
+        _ = harness.context.applyQueue.answered(StoreToken(0))
         harness.outputs = []
-        harness.askOn()
+        harness.sendRequests()
         #expect(try harness.requested == [.versions(Sample.actor(9), 1...7)])
         harness.receive(id, .empties([EmptyVersions(actor: Sample.actor(9), versions: 1...(.max))]), .end(remaining: []))
         #expect(harness.together.isEmpty)
-        harness.askOn()
+        harness.sendRequests()
         #expect(harness.together.map(\.empties) == [[EmptyVersions(actor: Sample.actor(9), versions: 1...7)]])
         #expect(harness.finished == [id])
         #expect(harness.measured.contains(.synced(with: Sample.actor(1), chunks: 3, bytes: 9)))
@@ -201,7 +201,7 @@ import Testing
         harness.context.ledger.apply(.completed(Sample.actor(9), versions: 1...8))
         harness.advance(.milliseconds(250))
         harness.handle(.deadlinePassed(.request(id)))
-        harness.askOn()
+        harness.sendRequests()
         #expect(try harness.requested == [.versions(Sample.actor(9), 9...10)])
         // Many versions are no accident of timing.
         let behind = SyncHarness { $0.sync.graceTime = .milliseconds(250) }
@@ -238,12 +238,12 @@ import Testing
         // The first one's answer arrives and waits for the store.
         harness.receive(
             first, .chunk(Sample.chunk(9, 10)), .chunk(Sample.chunk(9, 9)), .end(remaining: [.versions(Sample.actor(9), 7...8)]))
-        for chunk in harness.arrived { _ = harness.context.intake.offer(chunk) }
-        harness.askOn()
+        for chunk in harness.arrived { _ = harness.context.applyQueue.offer(chunk) }
+        harness.sendRequests()
         #expect(try harness.requested == [.versions(Sample.actor(9), 7...8)])
         harness.receive(second, .chunk(Sample.chunk(9, 6)), .end(remaining: []))
-        for chunk in harness.arrived { _ = harness.context.intake.offer(chunk) }
-        harness.askOn()
+        for chunk in harness.arrived { _ = harness.context.applyQueue.offer(chunk) }
+        harness.sendRequests()
         #expect(try harness.requested == [.versions(Sample.actor(9), 1...2)])
     }
 
@@ -309,7 +309,7 @@ import Testing
         let id = try requesting(harness)
         harness.advance(.seconds(61))
         harness.receive(id, .chunk(Sample.chunk(9, 10)), .end(remaining: [.versions(Sample.actor(9), 1...9)]))
-        harness.askOn()
+        harness.sendRequests()
         #expect(harness.finished == [id])
         #expect(try harness.requested == nil)
     }
@@ -384,8 +384,8 @@ import Testing
                 let bytes = SyncHarness.bytes([frame], isFirst: isFirst)
                 isFirst = false
                 harness.handle(.sessionReceived(id, bytes: mutator.below(3) == 0 ? mutator.mutate(bytes) : bytes))
-                for chunk in harness.arrived { _ = harness.context.intake.offer(chunk) }
-                harness.askOn()
+                for chunk in harness.arrived { _ = harness.context.applyQueue.offer(chunk) }
+                harness.sendRequests()
             }
             if round % 3 == 0 { harness.handle(.sessionFinished(id)) }
         }

@@ -13,7 +13,7 @@ final class SyncHarness {
         var configuration = Sample.configuration(0)
         configuration.sync.graceTime = .zero
         configure(&configuration)
-        context = Sample.context(members, ledger: ledger, intake: Intake(limits: configuration.limits))
+        context = Sample.context(members, ledger: ledger, applyQueue: ApplyQueue(limits: configuration.limits))
         sync = Sync(configuration: configuration, fingerprint: ledger.fingerprint, random: Random(seed: 1))
         handle(.started)
     }
@@ -76,8 +76,8 @@ final class SyncHarness {
     }
 
     /// As the node does at the end of every event.
-    func askOn() {
-        sync.handle(.intakeChanged, now: now, context: context, into: &outputs)
+    func sendRequests() {
+        sync.handle(.applyQueueChanged, now: now, context: context, into: &outputs)
         sync.checkInvariants()
     }
 

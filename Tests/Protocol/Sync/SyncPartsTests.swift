@@ -119,48 +119,48 @@ import Testing
 
     @Test("digests: a peer with our digest, an old one of ours, or nothing, has nothing for us")
     func covered() {
-        var book = DigestBook(own: digest(1))
-        book.cover(digest(2))
+        var peerDigests = DigestTracker(own: digest(1))
+        peerDigests.cover(digest(2))
         for known in [digest(1), digest(2), .zero] {
-            let difference = book.heard(known, from: Sample.actor(1), now: .zero)
+            let difference = peerDigests.heard(known, from: Sample.actor(1), now: .zero)
             #expect(difference == nil)
         }
-        #expect(book.differences.isEmpty)
+        #expect(peerDigests.differences.isEmpty)
     }
 
     @Test("digests: another one is a difference until we had it, or until the peer has one that we know")
     func difference() {
-        var book = DigestBook(own: digest(1))
-        _ = book.heard(digest(5), from: Sample.actor(1), now: .at(milliseconds: 10))
-        _ = book.heard(digest(6), from: Sample.actor(2), now: .at(milliseconds: 20))
-        _ = book.heard(digest(7), from: Sample.actor(9), now: .at(milliseconds: 30))
-        #expect(book.differences.map(\.actor) == [1, 2, 9].map(Sample.actor))
-        book.cover(digest(5))
-        book.prune(members: Sample.table(5))
-        #expect(book.differences.map(\.actor) == [Sample.actor(2)])
-        _ = book.heard(digest(1), from: Sample.actor(2), now: .at(milliseconds: 40))
-        #expect(book.differences.isEmpty)
+        var peerDigests = DigestTracker(own: digest(1))
+        _ = peerDigests.heard(digest(5), from: Sample.actor(1), now: .at(milliseconds: 10))
+        _ = peerDigests.heard(digest(6), from: Sample.actor(2), now: .at(milliseconds: 20))
+        _ = peerDigests.heard(digest(7), from: Sample.actor(9), now: .at(milliseconds: 30))
+        #expect(peerDigests.differences.map(\.actor) == [1, 2, 9].map(Sample.actor))
+        peerDigests.cover(digest(5))
+        peerDigests.prune(members: Sample.table(5))
+        #expect(peerDigests.differences.map(\.actor) == [Sample.actor(2)])
+        _ = peerDigests.heard(digest(1), from: Sample.actor(2), now: .at(milliseconds: 40))
+        #expect(peerDigests.differences.isEmpty)
     }
 
     @Test("digests: under constant writes the first difference's time counts, unless there was agreement in between")
     func since() {
-        var book = DigestBook(own: digest(1))
-        for step in 0..<5 { _ = book.heard(digest(10 + UInt64(step)), from: Sample.actor(1), now: .at(milliseconds: Int64(step))) }
-        #expect(book.differences.map(\.since) == [.at(milliseconds: 0)])
-        book.cover(digest(14))
-        _ = book.heard(digest(15), from: Sample.actor(1), now: .at(milliseconds: 9))
-        #expect(book.differences.map(\.since) == [.at(milliseconds: 9)])
+        var peerDigests = DigestTracker(own: digest(1))
+        for step in 0..<5 { _ = peerDigests.heard(digest(10 + UInt64(step)), from: Sample.actor(1), now: .at(milliseconds: Int64(step))) }
+        #expect(peerDigests.differences.map(\.since) == [.at(milliseconds: 0)])
+        peerDigests.cover(digest(14))
+        _ = peerDigests.heard(digest(15), from: Sample.actor(1), now: .at(milliseconds: 9))
+        #expect(peerDigests.differences.map(\.since) == [.at(milliseconds: 9)])
     }
 
     @Test("digests: what is remembered is bounded, the oldest goes")
     func bounds() {
-        var book = DigestBook(own: digest(1))
-        for number in 0..<100 { _ = book.heard(digest(1_000), from: Sample.actor(number), now: .zero) }
-        #expect(book.differences.count == DigestBook.differencesLimit)
-        #expect(book.differences.first?.actor == Sample.actor(36))
-        for number in 0..<UInt64(DigestBook.coveredLimit) { book.cover(digest(5_000 + number)) }
-        #expect(!book.covers(digest(1)))
-        #expect(book.covers(digest(5_000)))
-        #expect(book.covers(.zero))
+        var peerDigests = DigestTracker(own: digest(1))
+        for number in 0..<100 { _ = peerDigests.heard(digest(1_000), from: Sample.actor(number), now: .zero) }
+        #expect(peerDigests.differences.count == DigestTracker.differencesLimit)
+        #expect(peerDigests.differences.first?.actor == Sample.actor(36))
+        for number in 0..<UInt64(DigestTracker.coveredLimit) { peerDigests.cover(digest(5_000 + number)) }
+        #expect(!peerDigests.covers(digest(1)))
+        #expect(peerDigests.covers(digest(5_000)))
+        #expect(peerDigests.covers(.zero))
     }
 }

@@ -62,7 +62,7 @@ import Testing
         let harness = SyncHarness(ledger: ledger())
         harness.handle(.sessionOpened(id, from: Sample.address(3)))
         harness.receive(id, greeting(theirs), isFirst: true)
-        #expect(harness.sync.book.differences.map(\.actor) == [Sample.actor(3)])
+        #expect(harness.sync.peerDigests.differences.map(\.actor) == [Sample.actor(3)])
     }
 
     @Test("sync server: a request is read from the store and answered")
@@ -183,7 +183,7 @@ import Testing
             let isInPlace =
                 switch frame {
                 case .greeting: !isGreeted
-                case .request, .copy(.ask): isGreeted
+                case .request, .snapshot(.ask): isGreeted
                 default: false
                 }
             let harness = isGreeted ? greeted() : SyncHarness(ledger: ledger())

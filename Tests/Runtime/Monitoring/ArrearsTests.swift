@@ -10,10 +10,10 @@ import Testing
     private let writer = ActorID(high: 1, low: 1)
 
     /// What it says after each of so many looks, three seconds apart, in seconds.
-    private func behind(looks: UInt64, _ fill: (inout Lack, UInt64) -> Void) -> [Int64] {
+    private func behind(looks: UInt64, _ fill: (inout MissingVersionSummary, UInt64) -> Void) -> [Int64] {
         var arrears = Arrears()
         return (0..<looks).map { look in
-            var lack = Lack()
+            var lack = MissingVersionSummary()
             fill(&lack, look)
             arrears.look(at: lack, now: .zero + .seconds(3 * look))
             return arrears.behind.milliseconds / 1_000
@@ -47,7 +47,7 @@ import Testing
     func failingStore() {
         var arrears = Arrears()
         let said = (0..<6 as Range<UInt64>).map { look in
-            var lack = Lack()
+            var lack = MissingVersionSummary()
             (lack.queued, lack.stored) = (1, look < 2 ? 0 : 1)
             // Each try fails, and later versions that wait elsewhere are not those of the first mark.
             if look >= 2 { lack.spans[writer] = (look < 5 ? 1 : 4)...look }
@@ -63,7 +63,7 @@ import Testing
 
     @Test("behind: versions that are on their way are not told as lacking, unless the node is catching up")
     func lacking() {
-        var (own, lack) = (OwnCondition(missingVersions: 5), Lack())
+        var (own, lack) = (OwnCondition(missingVersions: 5), MissingVersionSummary())
         lack.spans[writer] = 1...5
         own.arrears.look(at: lack, now: .zero)
         #expect(own.lacking(hasCaughtUp: true) == 0 && own.lacking(hasCaughtUp: false) == 5)

@@ -48,7 +48,7 @@ import Testing
     func behind() async throws {
         let directory = try TemporaryDirectory()
         try await withCluster(of: 2, in: directory, binding: LoopbackNetwork().binding, adjust: adjust) { nodes in
-            func other() async -> MemberCondition? { await nodes[0].hosts(withLags: false).first { !$0.isSelf }?.condition }
+            func other() async -> NodeHealth? { await nodes[0].hosts(withLags: false).first { !$0.isSelf }?.condition }
             let stop = nodes[1].transact([.endlessWrite], timeout: nil) { _ in }
             defer { stop() }
             var row: Int64 = 0

@@ -37,15 +37,15 @@ import Testing
     func copy() {
         var watch = watch()
         let giver = Address(ipv4: 0x7F00_0001, port: 2)
-        watch.hear(.snapshot(.begun(giver: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
+        watch.hear(.snapshot(.begun(sender: giver, offset: 0, databaseBytes: 1_000)), now: .zero)
         for second in 1...25 {
-            watch.hear(CopyTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
+            watch.hear(SnapshotTask.write(offset: UInt64(second - 1) * 2, [0, 0]), now: .zero + .seconds(second))
         }
         #expect(watch.copies.progress?.bytes == 50 && watch.copies.progress?.isInstalling == false)
         #expect(lines.all.withLock { $0 }.count { $0.hasSuffix("on its way") } == 2)
-        watch.hear(CopyTask.install, now: .zero + .seconds(25))
+        watch.hear(SnapshotTask.install, now: .zero + .seconds(25))
         #expect(watch.copies.progress?.isInstalling == true)
-        watch.hear(.snapshot(.installed(giver: giver, bytes: 50)), now: .zero + .seconds(26))
+        watch.hear(.snapshot(.installed(sender: giver, bytes: 50)), now: .zero + .seconds(26))
         #expect(watch.copies.progress == nil)
     }
 
@@ -53,10 +53,10 @@ import Testing
         "watch: a copy that is resumed has what had come, and one that is given up or dropped is shown no more", arguments: [false, true])
     func copyEnds(isDropped: Bool) {
         var watch = watch()
-        watch.hear(.snapshot(.begun(giver: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
+        watch.hear(.snapshot(.begun(sender: Address(ipv4: 0x7F00_0001, port: 2), offset: 300, databaseBytes: 1_000)), now: .zero)
         #expect(watch.copies.progress?.bytes == 300)
         if isDropped {
-            watch.hear(CopyTask.dropTaken, now: .zero)
+            watch.hear(SnapshotTask.dropTaken, now: .zero)
         } else {
             watch.hear(.snapshot(.abandoned(reason: "damaged")), now: .zero)
         }
@@ -80,7 +80,7 @@ import Testing
     func problems() {
         var watch = watch()
         #expect(watch.symptoms(NodeSight()) == [])
-        watch.hear(.resolveClone(Parting(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
+        watch.hear(.resolveClone(CloneResolution(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
         let problems = watch.symptoms(NodeSight(isAlone: true, expectsOthers: true)).map(\.text)
         #expect(problems.map { $0.prefix(23) } == ["no other member answers", "another process had thi"])
     }

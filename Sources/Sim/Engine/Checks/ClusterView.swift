@@ -68,11 +68,11 @@ package protocol ObservedNode: AnyObject {
     var ownAttributes: MemberAttributes? { get }
     /// Whether it tells how it is, as far as the engine can look; and what it has heard, or told, of a member.
     var tellsCondition: Bool { get }
-    func condition(of actor: ActorID) -> MemberCondition?
+    func condition(of actor: ActorID) -> NodeHealth?
 }
 
 extension ObservedNode {
     package var isStarting: Bool { false }
     package var tellsCondition: Bool { false }
-    package func condition(of actor: ActorID) -> MemberCondition? { nil }
+    package func condition(of actor: ActorID) -> NodeHealth? { nil }
 }

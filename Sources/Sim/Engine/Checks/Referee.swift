@@ -101,7 +101,7 @@ package final class Referee {
 
     // MARK: What nodes say
 
-    func copied(_ news: CopyNews, at node: Int, now: Instant) {
+    func copied(_ news: SnapshotNotification, at node: Int, now: Instant) {
         let text: String
         switch news {
         case .begun(let giver, let offset, _):

@@ -20,18 +20,18 @@ struct PeerDuties {
 
     private func lapse(of host: Host, given event: Event, effects: [Effect]) -> String? {
         if host.process?.node.nextSession ?? 0 > opened[Life(host)] ?? 0 { return "waits in a sync session that it has opened with nobody" }
-        let sent = effects.compactMap(\.sentBytes).map(Overheard.init)
+        let sent = effects.compactMap(\.sentBytes).map(ObservedMessage.init)
         let confirmed = sent.flatMap(\.confirmed).filter { $0.holder == host.identity }.map(\.version)
         if let lacking = confirmed.first(where: { host.ledger?.isComplete($0.actor, $0.version) == false }) {
             return "confirmed version \(lacking.version) of \(lacking.actor), which its store does not have"
         }
-        guard let heard = event.receivedBytes.map(Overheard.init), !effects.contains(where: \.isChaos),
+        guard let heard = event.receivedBytes.map(ObservedMessage.init), !effects.contains(where: \.isChaos),
             let own = host.process?.node.member(host.identity), own.state == .alive
         else { return nil }
         return Self.neglect(of: heard, by: own, at: host, sent: sent)
     }
 
-    private static func neglect(of heard: Overheard, by own: Member, at host: Host, sent: [Overheard]) -> String? {
+    private static func neglect(of heard: ObservedMessage, by own: Member, at host: Host, sent: [ObservedMessage]) -> String? {
         if let probe = heard.probe, probe.target == own.record.actor, !sent.contains(where: { $0.acknowledged == probe.sequence }) {
             return "was probed, and sent no acknowledgement"
         }

@@ -1,0 +1,259 @@
+/// The view of the membership that `HealthGossip` gets while one event is handled.
+struct HealthContext {
+    var own: Member
+    var members: MemberTable
+    /// Indexed by the attributes index of an entry of `members`.
+    var traits: [MemberTraits]
+    var goneSince: [ActorID: Instant] = [:]
+
+    /// The present members that support health reports, including this node, in ascending order of actor. O(n).
+    var peers: [MemberTable.Place] {
+        members.indices.map(members.place(at:)).filter {
+            members[$0].record.actor == own.record.actor || traits[Int(members[$0].attributes)].features.contains(.healthReports)
+        }
+    }
+}
+
+/// Gossips health reports, so that every node has the last report of every member, including departed ones.
+///
+/// A node publishes its report when it has changed enough, and less often the larger the cluster is. Updates travel along one spanning
+/// tree, so each member receives each update once, however many change at the same time. Comparisons with random members recover lost
+/// updates and those from before a node joined. The engine drives this state machine by submitting the node's own health every few seconds.
+struct HealthGossip: Sendable {
+    /// A member's membership state, as far as its report is concerned.
+    enum Standing: Hashable, Sendable {
+        case present
+        /// Membership does not know the member, and no peer has reported it as departed.
+        case unknown(since: Instant)
+        case gone(Member.State, since: Instant)
+    }
+
+    struct Entry: Sendable {
+        var stamp: HealthStamp
+        var report: EncodedHealthReport
+        /// When the member published the report.
+        var publishedAt: Instant
+        var standing: Standing
+        /// Set while the report is waiting to be forwarded: the member that it came from, which need not get it back.
+        var informant: ActorID?
+    }
+
+    /// The number of children per member in the tree.
+    static let fanout = 4
+    /// Each tree neighbour is sent at most `updateBytes` of updates, followed by a pause of `updatePause`.
+    static let updateBytes = 16 * 1_024
+    static let updatePause = Duration.milliseconds(500)
+    /// How long the report of a member that membership does not know is kept.
+    static let unknownMemberTimeout = Duration.seconds(30)
+
+    /// The minimum time between two reports of one member. The whole cluster publishes at most 50 serious and 2 minor changes per second.
+    static func pause(before change: NodeHealth.Change, members: Int) -> Duration {
+        change == .serious ? max(.seconds(1), .milliseconds(20 * members)) : max(.seconds(10), .milliseconds(500 * members))
+    }
+
+    let actor: ActorID
+    let cluster: UInt16
+    let limits: Limits
+    private let membership: MembershipConfiguration
+    var random: Random
+    /// At most `Limits.members` reports, including this node's own.
+    private(set) var entries = SortedDictionary<ActorID, Entry>()
+    /// The greatest stamp that peers have for this node. An earlier process may have used a higher stamp than the current one.
+    private var floor = HealthStamp.zero
+    private var updates = Queue<ActorID>()
+    private var nextSend = Instant.zero
+    private var isSendScheduled = false
+    var comparison = Comparison()
+    var survey = LagSurvey()
+
+    init(configuration: NodeConfiguration, random: Random) {
+        actor = configuration.actor
+        cluster = configuration.cluster
+        limits = configuration.limits
+        membership = configuration.membership.validated
+        self.random = random
+    }
+
+    // MARK: Events
+
+    /// Takes this node's current health from the engine, which calls this every few seconds, and does the periodic work.
+    mutating func submit(_ health: NodeHealth, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        review(now: now, context: context)
+        survey.forget(now: now)
+        publish(EncodedHealthReport(health, of: context.own), now: now, context: context)
+        passOn(now: now, context: context, into: &effects)
+        compareIfDue(now: now, context: context, into: &effects)
+    }
+
+    mutating func receive(_ message: HealthMessage, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        guard message.sender != actor else { return }
+        switch message.body {
+        case .updates(let items):
+            for item in items { learn(item, from: message.sender, now: now, context: context, into: &effects) }
+        case .repairs(let items): repair(with: items, from: message.sender, now: now, context: context, into: &effects)
+        case .sums(let sums): answer(sums: sums, of: message.address, now: now, context: context, into: &effects)
+        case .stamps(let bits, let buckets, let stamps):
+            answer(stamps, in: buckets, bits: bits, of: message.address, now: now, context: context, into: &effects)
+        case .wants(let actors): give(actors, to: message.address, now: now, context: context, into: &effects)
+        case .lagQuestion: answer(.lags(survey.own), to: message.address, now: now, context: context, into: &effects)
+        case .lags(let lags): survey.answered(lags, by: message.sender, now: now)
+        case nil: effects.measure(.skipped(.membership))
+        }
+        passOn(now: now, context: context, into: &effects)
+    }
+
+    mutating func sendTimerFired(now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        isSendScheduled = false
+        passOn(now: now, context: context, into: &effects)
+    }
+
+    /// Drops the queued updates because the node has left the cluster. If it returns, comparisons recover them.
+    mutating func dropUpdates() {
+        isSendScheduled = false
+        while let member = updates.popFirst() { entries[member]?.informant = nil }
+    }
+
+    /// Requests the replication lag of other members, because an operator is viewing it.
+    mutating func askForLags(now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        for member in survey.choose(now: now, context: context) {
+            send(.lagQuestion, to: member.address, context: context, into: &effects)
+        }
+    }
+
+    // MARK: What is known
+
+    private mutating func publish(_ report: EncodedHealthReport, now: Instant, context: HealthContext) {
+        let (published, generation) = (entries[actor], context.own.record.generation)
+        if let published, published.stamp.generation >= generation {
+            let change = floor > published.stamp ? .serious : report.health.change(since: published.report.health)
+            guard change != .none, now - published.publishedAt >= Self.pause(before: change, members: context.members.count) else { return }
+        }
+        var stamp = max(floor, published?.stamp ?? .zero)
+        // A random first serial keeps a generation that is used twice, as after a restore, from publishing two reports with the same stamp.
+        if stamp.generation < generation { stamp = HealthStamp(generation: generation, serial: random.below(UInt64(8_192))) }
+        stamp.serial = min(stamp.serial + 1, MemberClaim.counterLimit)
+        keep(Entry(stamp: stamp, report: report, publishedAt: now, standing: .present, informant: actor), of: actor)
+    }
+
+    /// Records that a peer has this stamp for this node.
+    mutating func observeOwnStamp(_ stamp: HealthStamp) { floor = max(floor, stamp) }
+
+    /// Stores a received report, and returns true if it was new.
+    ///
+    /// - Parameter informant: the peer that it came from; nil if it must not be forwarded.
+    @discardableResult
+    mutating func learn(
+        _ item: HealthUpdate, from informant: ActorID?, now: Instant, context: HealthContext, into effects: inout some EffectSink
+    ) -> Bool {
+        guard item.actor != actor else {
+            observeOwnStamp(item.stamp)
+            return false
+        }
+        let known = entries[item.actor]?.stamp
+        let published: Standing = item.state.isPresent ? .present : .gone(item.state, since: now - item.goneFor)
+        guard known.map({ $0 < item.stamp }) ?? true,
+            let standing = standing(of: item.actor, item.stamp, formerly: published, now: now, context: context)
+        else { return false }
+        // The last entry is reserved for this node's own report.
+        guard known != nil || entries.count + (entries[actor] == nil ? 1 : 0) < limits.members else {
+            effects.measure(.dropped(.members))
+            return false
+        }
+        keep(Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant), of: item.actor)
+        return true
+    }
+
+    private mutating func keep(_ entry: Entry, of member: ActorID) {
+        if entry.informant != nil, entries[member]?.informant == nil { updates.append(member) }
+        entries[member] = entry
+    }
+
+    /// Nil if the report is obsolete: a newer run has replaced the member, or it departed too long ago.
+    private func standing(
+        of member: ActorID, _ stamp: HealthStamp, formerly: Standing, now: Instant, context: HealthContext
+    ) -> Standing? {
+        var standing = formerly == .present ? .unknown(since: now) : formerly
+        if let place = context.members.place(of: member) {
+            let known = context.members[place]
+            guard known.record.generation <= stamp.generation else { return nil }
+            standing = known.state.isPresent ? .present : .gone(known.state, since: context.goneSince[member] ?? now)
+        }
+        switch standing {
+        case .present: return standing
+        case .unknown(let since): return now - since < Self.unknownMemberTimeout ? standing : nil
+        case .gone(let state, let since):
+            return now - since < (state == .left ? membership.forgetLeftAfter : membership.forgetDownAfter) ? standing : nil
+        }
+    }
+
+    private mutating func review(now: Instant, context: HealthContext) {
+        for index in (0..<entries.count).reversed() where entries.keys[index] != actor {
+            let (member, stamp, former) = (entries.keys[index], entries.values[index].stamp, entries.values[index].standing)
+            guard let standing = standing(of: member, stamp, formerly: former, now: now, context: context) else {
+                entries[member] = nil
+                continue
+            }
+            if standing != former { entries[member]?.standing = standing }
+        }
+    }
+
+    func item(_ entry: Entry, of member: ActorID, now: Instant) -> HealthUpdate {
+        var item = HealthUpdate(actor: member, stamp: entry.stamp, age: now - entry.publishedAt, report: entry.report)
+        if case .gone(let state, let since) = entry.standing { (item.state, item.goneFor) = (state, now - since) }
+        return item
+    }
+
+    // MARK: The tree
+
+    private mutating func passOn(now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        if !updates.isEmpty, now >= nextSend {
+            nextSend = now + Self.updatePause
+            let batch = takeUpdates(now: now)
+            for neighbour in neighbours(context) {
+                let items = batch.filter { $0.informant != neighbour.actor }.map(\.item)
+                if !items.isEmpty { send(.updates(items), to: neighbour.address, context: context, into: &effects) }
+            }
+        }
+        guard !updates.isEmpty, !isSendScheduled else { return }
+        isSendScheduled = true
+        effects.scheduleHealthTimer(at: nextSend)
+    }
+
+    private mutating func takeUpdates(now: Instant) -> [(item: HealthUpdate, informant: ActorID)] {
+        var batch: [(item: HealthUpdate, informant: ActorID)] = []
+        var room = min(Self.updateBytes, limits.messageBytes) - HealthMessage.headBytes
+        while let member = updates.first {
+            if let entry = entries[member], let informant = entry.informant {
+                let item = item(entry, of: member, now: now)
+                guard item.size <= room || batch.isEmpty else { break }
+                room -= item.size
+                batch.append((item, informant))
+                entries[member]?.informant = nil
+            }
+            _ = updates.popFirst()
+        }
+        return batch
+    }
+
+    /// This node's parent and children in a heap of the participating members.
+    private func neighbours(_ context: HealthContext) -> [MemberRecord] {
+        let peers = context.peers
+        let own = peers.partitioningIndex { context.members[$0].record.actor >= actor }
+        let first = min(Self.fanout * own + 1, peers.count)
+        let positions = (own > 0 ? [(own - 1) / Self.fanout] : []) + Array(first..<min(first + Self.fanout, peers.count))
+        return positions.map { context.members[peers[$0]].record }
+    }
+
+    /// Returns the size of the message.
+    @discardableResult
+    func send(_ body: HealthMessage.Body, to address: Address, context: HealthContext, into effects: inout some EffectSink) -> Int {
+        let bytes = HealthMessage(from: actor, at: context.own.record.address, body).bytes(cluster: cluster)
+        effects.send(bytes, to: address, as: .membership)
+        return bytes.count
+    }
+
+    func checkInvariants() {
+        precondition(entries.count <= max(1, limits.members), "the number of health reports exceeds the member limit")
+        precondition(updates.isEmpty || isSendScheduled, "queued health updates must have a timer")
+    }
+}

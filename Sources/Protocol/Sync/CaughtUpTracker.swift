@@ -1,0 +1,83 @@
+/// Decides whether a node has caught up: whether, at some moment since its start, it had everything that its peers knew.
+///
+/// A few peers stand in for the cluster. They may be as new as this node, or may have departed since, so any peer that has reported more
+/// versions overrides them.
+struct CaughtUpTracker: Sendable {
+    private struct Lead: Sendable {
+        var peer: ActorID
+        /// The number of versions that this node will have once it has the peer's. It may never get there if its store refuses some.
+        var versions: UInt64
+        var askedAt: Instant
+    }
+
+    /// The number of peers that stand in for the cluster.
+    private static let wanted = 3
+    /// The number for a new node, which is higher because hosts are often set up together.
+    private static let wantedWhenNew = 8
+    /// The maximum number of peers remembered, some of which may have departed.
+    private static let peerLimit = 16
+    /// How long to wait for more than `wanted` peers, and for a peer that is ahead but is not being synced with: it may be unreachable, or
+    /// one of thousands.
+    static let timeout = Duration.seconds(30)
+
+    /// The most recent peers that had nothing new, or nothing beyond what is waiting to be stored.
+    private var peers: [ActorID] = []
+    /// The peers that have reported more versions, furthest ahead first.
+    private var leads: [Lead] = []
+    /// The number of sessions that reported more versions, up to `wanted`.
+    private var told = 0
+    /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
+    private var isNew: Bool
+    private var firstRound: Instant?
+    /// When a busy peer last refused a session, if that was recent.
+    var refusedAt: Instant?
+
+    init(isNew: Bool) { self.isNew = isNew }
+
+    /// Records that the peer has nothing that this node lacks.
+    mutating func add(_ peer: ActorID) {
+        if !leads.isEmpty { leads.removeAll { $0.peer == peer } }
+        guard !peers.contains(peer) else { return }
+        if peers.count == Self.peerLimit { peers.removeFirst() }
+        peers.append(peer)
+    }
+
+    /// Records that a peer has `lacking` more versions. Under constant writes a peer always has a few more, so after the first sessions
+    /// only a large lead counts.
+    mutating func isBehind(_ peer: ActorID, lacking: UInt64, isFar: Bool, _ ledger: VersionLedger, now: Instant) {
+        if let known = leads.firstIndex(where: { $0.peer == peer }) { leads[known].askedAt = now }
+        guard told < Self.wanted || isFar else { return }
+        if isFar { isNew = false }
+        told = min(told + 1, Self.wanted)
+        let (sum, overflow) = ledger.completeCount.addingReportingOverflow(lacking)
+        leads.removeAll { $0.peer == peer }
+        leads.append(Lead(peer: peer, versions: overflow ? .max : sum, askedAt: now))
+        leads.sort { $0.versions > $1.versions }
+        if leads.count > Self.wanted { leads.removeLast() }
+    }
+
+    /// Called in every sync round to expire old entries.
+    mutating func age(to now: Instant, sessions: [ClientSession]) {
+        let first = firstRound ?? now
+        firstRound = first
+        if now - first >= Self.timeout { isNew = false }
+        if let last = refusedAt, now - last >= Self.timeout { refusedAt = nil }
+        for index in leads.indices where sessions.contains(where: { $0.server.actor == leads[index].peer }) { leads[index].askedAt = now }
+        leads.removeAll { now - $0.askedAt >= Self.timeout }
+    }
+
+    /// Forgets the peers that had nothing new.
+    mutating func forget() { peers = [] }
+
+    /// True if enough peers have confirmed that this node has caught up.
+    ///
+    /// - Parameter hasDifferences: some peer has reported a digest that this node never had.
+    func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool) -> Bool {
+        let needed = min(members.count - 1, isNew ? Self.wantedWhenNew : Self.wanted)
+        guard needed > 0, peers.count >= needed, peers.count(where: { members.member($0) != nil }) >= needed else { return false }
+        // Some peer has new versions, but none has reported how many yet.
+        if told == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
+        guard let most = leads.first(where: { members.member($0.peer) != nil }) else { return true }
+        return ledger.completeCount >= most.versions
+    }
+}

@@ -1,0 +1,183 @@
+// Goal: every node comes to know how every member is, the dead included, and that costs little.
+// Method: whole nodes in a `TestCluster` are told every three seconds how they are, as an agent does it.
+
+import Testing
+
+@testable import PatinaCore
+@testable import PatinaProtocol
+
+private final class TellingCluster {
+    let cluster: TestCluster
+    var conditions: [NodeHealth]
+    /// Messages about conditions.
+    var sent: [(from: Int, to: Address, bytes: Int)] = []
+    private let former: Set<Int>
+
+    /// - Parameter former: these are of a build that knows no conditions.
+    init(_ count: Int, seed: UInt64 = 1, former: Set<Int> = [], configure: @escaping (inout NodeConfiguration) -> Void = { _ in }) {
+        self.former = former
+        conditions = Array(repeating: .sample, count: count)
+        cluster = TestCluster(count, seed: seed) { configuration in
+            let number = Int(configuration.actor.low)
+            configuration.attributes = MemberAttributes(
+                host: "host-\(number)", region: "ams", features: former.contains(number) ? [] : .healthReports)
+            configure(&configuration)
+        }
+        (cluster.keepsMeasurements, cluster.checksInvariants) = (false, false)
+        cluster.filter = { [unowned self] number, effect in
+            if case .sendMessage(let to, let bytes) = effect, bytes[3] == HealthMessage.kind { sent.append((number, to, bytes.count)) }
+            return true
+        }
+        cluster.run(for: .seconds(1))
+    }
+
+    private var telling: [Int] { cluster.members.indices.filter { cluster.members[$0].isUp && !former.contains($0) } }
+
+    func beat(_ times: Int = 1) {
+        for _ in 0..<times {
+            for number in cluster.members.indices where cluster.members[number].isUp {
+                let lag = ArrivalLag(.region("ams"), median: .milliseconds(number), percentile99: .seconds(1))
+                cluster.handle(Event(.command(.report(conditions[number], lags: [lag]))), at: number)
+            }
+            cluster.run(for: .seconds(3))
+        }
+    }
+
+    func known(at number: Int, of other: Int) -> MemberHealth? { cluster.members[number].node.health(of: Sample.actor(other)) }
+
+    var agrees: Bool { telling.allSatisfy { number in telling.allSatisfy { known(at: number, of: $0)?.health == conditions[$0] } } }
+
+    func agrees(withinBeats limit: Int) -> Bool {
+        for _ in 0..<limit where !agrees { beat() }
+        for member in cluster.up { member.node.checkThoroughly() }
+        return agrees
+    }
+}
+
+@Suite struct HealthGossipTests {
+    @Test("conditions: a change reaches each member once, within a beat; while nothing changes only sums are sent, rarely")
+    func spreading() {
+        let net = TellingCluster(12)
+        #expect(net.agrees(withinBeats: 5))
+        net.submit(5)
+        net.sent = []
+        net.submit(20)
+        #expect(net.sent.count <= 3 * 12 && net.sent.allSatisfy { $0.bytes == 33 })
+        net.sent = []
+        net.healthGossip[11].behind = .seconds(6)
+        net.submit()
+        #expect(net.agrees)
+        #expect(net.sent.count { $0.bytes > 100 } == 11)
+    }
+
+    @Test("conditions: what changed during loss and a cut is known everywhere afterwards", arguments: 1...3)
+    func healing(seed: UInt64) {
+        let net = TellingCluster(10, seed: seed)
+        net.cluster.lossPartsPerMillion = 100_000
+        #expect(net.agrees(withinBeats: 30))
+        net.cluster.partition([0, 3, 4, 9])
+        net.submit(5)
+        for number in 0..<10 { net.healthGossip[number].build = "after \(number)" }
+        net.submit(2)
+        #expect(!net.agrees)
+        net.cluster.heal()
+        #expect(net.agrees(withinBeats: 40))
+    }
+
+    @Test("conditions: news that the tree loses is found by comparing")
+    func lostNews() {
+        let net = TellingCluster(6)
+        net.submit(8)
+        net.cluster.filter = { _, effect in
+            guard case .sendMessage(_, let bytes) = effect, bytes[3] == HealthMessage.kind else { return true }
+            if case .news? = try? HealthMessage(from: ByteReader(bytes[Envelope.overhead...])).body { return false }
+            return true
+        }
+        net.healthGossip[5].hasCaughtUp = false
+        #expect(net.agrees(withinBeats: 40))
+    }
+
+    @Test("conditions: a new process supersedes the old one, also with a generation that was there before", arguments: [false, true])
+    func restart(isSameGeneration: Bool) {
+        let net = TellingCluster(4) { if isSameGeneration { $0.generation = 1 } }
+        for round in 0..<4 {
+            net.submit(3)
+            net.cluster.crash(2)
+            net.cluster.restart(2)
+            net.cluster.run(for: .milliseconds(10))
+            net.healthGossip[2].build = "life \(round)"
+            #expect(net.agrees(withinBeats: 15))
+        }
+    }
+
+    @Test("conditions: who starts after a member's death knows its name, its last words and since when; in the end all forget it")
+    func dead() throws {
+        let net = TellingCluster(4) { $0.membership.forgetDownAfter = .seconds(120) }
+        #expect(net.agrees(withinBeats: 5))
+        net.cluster.crash(3)
+        let death = net.cluster.now
+        net.submit(10)
+        net.cluster.crash(2)
+        net.cluster.restart(2, wiped: true)
+        net.submit(4)
+        let member = net.cluster.members[2].node.member(Sample.actor(3))
+        #expect(member == nil)
+        let known = try #require(net.known(at: 2, of: 3))
+        let departure = try #require(known.departure)
+        #expect(known.host == "host-3" && known.record == Sample.record(3) && known.health == .sample && known.publishedAt < death)
+        #expect(departure.state == .down && departure.since > death && departure.since < death + .seconds(12))
+        for _ in 0..<2 {
+            net.submit(35)
+            #expect((0..<3).allSatisfy { net.known(at: $0, of: 3) == nil })
+        }
+    }
+
+    @Test("conditions: members of a former build are sent nothing, say nothing, and stand in nobody's way")
+    func mixed() {
+        let net = TellingCluster(8, former: [0, 1, 5])
+        #expect(net.agrees(withinBeats: 6))
+        net.cluster.handle(Event(.command(.requestLags)), at: 2)
+        #expect(net.sent.allSatisfy { ![0, 1, 5].contains($0.from) && ![0, 1, 5].map(Sample.address).contains($0.to) })
+        #expect(net.known(at: 2, of: 0) == nil && net.known(at: 0, of: 2) == nil)
+    }
+
+    @Test("lags: they travel only when somebody asks, are not asked for again at once, and are forgotten")
+    func lags() {
+        let net = TellingCluster(4)
+        net.submit(6)
+        #expect(net.known(at: 0, of: 3)?.lags == [])
+        net.sent = []
+        for _ in 0..<3 {
+            net.cluster.handle(Event(.command(.requestLags)), at: 0)
+            net.cluster.run(for: .milliseconds(100))
+        }
+        #expect(net.sent.count == 6)
+        #expect((1..<4).map { net.known(at: 0, of: $0)?.lags.first?.median } == [1, 2, 3].map { Duration.milliseconds($0) })
+        net.submit(42)
+        #expect(net.known(at: 0, of: 3)?.lags == [])
+    }
+
+    @Test("lack: a gap, and what waits for a slow store, are lacking until they are on the disk")
+    func lack() {
+        let cluster = TestCluster(2)
+        cluster.run(for: .seconds(3))
+        cluster.partition([0])
+        for _ in 0..<3 { cluster.transact(0) }
+        cluster.run(for: .milliseconds(100))
+        cluster.heal()
+        let filter = { (_: Int, effect: Effect) -> Bool in if case .openSession = effect { false } else { true } }
+        cluster.filter = filter
+        cluster.members[1].storeLatency = .milliseconds(200)
+        cluster.transact(0)
+        cluster.run(for: .milliseconds(100))
+        let waiting = cluster.members[1].node.lack
+        #expect(waiting.queued > waiting.stored)
+        cluster.run(for: .milliseconds(150))
+        let gap = cluster.members[1].node.lack
+        #expect(gap.spans[Sample.actor(0)] == 1...3 && gap.versions == 3)
+        cluster.filter = nil
+        cluster.run(for: .seconds(30))
+        let none = cluster.members[1].node.lack
+        #expect(none.spans.isEmpty && none.queued == none.stored && none.fetchingSince == nil)
+    }
+}

@@ -141,6 +141,7 @@ let package = Package(
             path: "Sources/patina", swiftSettings: strict),
 
         // Tests mirror Sources.
+        .testTarget(name: "CoreTests", dependencies: ["PatinaCore"], path: "Tests/Core", swiftSettings: strict),
         .testTarget(name: "ProtocolTests", dependencies: ["PatinaCore", "PatinaProtocol"], path: "Tests/Protocol", swiftSettings: strict),
         .target(
             name: "RandomCases", dependencies: ["PatinaProtocol", "PatinaStore", "CSQLite"], path: "Tests/Random/Cases",

@@ -40,7 +40,7 @@ def test_a_rollout_that_is_taken_back(workspace: Workspace) -> None:
     wait_until(lambda: status(others[1])["members"] == 2, 20, "one of them has left")
     check_equal(audit(others[1])["open"], [{"table": "notes", "key": "1", "cause": "dropped"}], "what the other one cannot mend")
     problems = status(others[1])["problems"]
-    check(any("dropped here and made again" in problem for problem in problems), f"problems of who lacks something: {problems}")
+    check(any("dropped and recreated on this node" in problem for problem in problems), f"problems of who lacks something: {problems}")
     # Whoever writes the row again ends that.
     keeper.client().execute("UPDATE notes SET name = 'two', note = 'new'")
     wait_until(lambda: others[1].client().scalar("SELECT note FROM notes") == "new", 10, "the new row is there")

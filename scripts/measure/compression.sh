@@ -8,9 +8,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp scripts/measure/compression.swift "$work/main.swift"
 swiftc -O -wmo -swift-version 6 -package-name patina -module-name PatinaProtocol -suppress-warnings -I Sources/CZstd -o "$work/measure" \
-    Sources/Core/Basics/{ActorID,Address,ByteReader,ByteWriter,Fingerprint,Hexadecimal,HybridTimestamp,Instant,Random}.swift \
-    Sources/Core/Replication/{CellRun,ChangesetCodec,ChangesetWriter,Chunk,PackedKey,RowChange,Value,ValueCodec}.swift \
-    Sources/Protocol/Node/Envelope.swift Sources/Protocol/Broadcast/ChunkRoute.swift \
+    Sources/Core/Basics/{ActorID,Address,ByteReader,ByteWriter,Fingerprint,Hexadecimal,HybridTimestamp,Instant,Random,Value}.swift \
+    Sources/Core/Replication/{CellRun,ChangesetCodec,ChangesetWriter,Chunk,PackedKey,RowChange,ValueCodec}.swift \
+    Sources/Protocol/Context/Envelope.swift Sources/Protocol/Broadcast/ChunkRoute.swift \
     Sources/Runtime/Compression/{BlockCodec,CompressedFormat,CompressedMessages,CompressionDictionary,CompressionLimits}.swift \
     Sources/Runtime/Compression/{DictionaryTraining,PackedDigits}.swift Tests/Runtime/Compression/DiscoveryRows.swift "$work/main.swift"
 "$work/measure"

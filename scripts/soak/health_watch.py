@@ -22,7 +22,7 @@ class Sign(NamedTuple):
 
 DISK, FILLING, FULL = Sign("disk", "MiB left"), Sign("disk", "fills, at the pace"), Sign("disk", "cannot be written")
 COPY, BEHIND = Sign("other", "was copied"), Sign("behind", "this host is behind")
-LACKING = Sign("differing_rows", "dropped here and made again")
+LACKING = Sign("differing_rows", "dropped and recreated on this node")
 # An agent that has just started has not met the others yet. That is among its problems, and is no trouble.
 ALONE, SECONDS_TO_MEET = "no other member answers", 10
 # Seconds for which a trouble may outlast its cause: news spreads, and a trouble ends only when two looks have not found it.

@@ -199,12 +199,12 @@ import Testing
         #expect(asker.errands.isEmpty)
         for member in 1...3 { asker.answer(by: member, 5) }
         asker.wait(until: .seconds(1))
-        #expect(asker.errands.count == IndirectQuestions.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
+        #expect(asker.errands.count == IndirectQuestions.forwarders && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
         #expect(asker.errands.allSatisfy { $0.messenger != Sample.address(4) })
         asker.answer(by: 4, 5, over: 2)
         #expect(asker.told?.missing == [])
         asker.ask(.all, version: 6, among: members(1...4))
-        #expect(asker.errands.count == IndirectQuestions.messengers && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
+        #expect(asker.errands.count == IndirectQuestions.forwarders && asker.errands.allSatisfy { $0.asked == Sample.actor(4) })
         // It is heard again.
         asker.answer(by: 4, 6)
         asker.ask(.all, version: 7, among: members(1...4))

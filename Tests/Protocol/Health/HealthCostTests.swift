@@ -93,7 +93,7 @@ import Testing
                 for answer in old.hear(question, from: 1, now: now) where answer.to == Sample.address(1) {
                     #expect(answer.bytes.count <= HealthGossip.answerBytes)
                     let body = try body(answer.bytes)
-                    if case .news = body { continue }
+                    if case .updates = body { continue }
                     let replies = new.hear(body, from: 0, now: now)
                     #expect(replies.allSatisfy { $0.to == Sample.address(0) })
                     toOld += try replies.map { try self.body($0.bytes) }

@@ -6,9 +6,9 @@ import Testing
 @testable import PatinaCore
 @testable import PatinaProtocol
 
-private final class TellingCluster {
+private final class ReportingCluster {
     let cluster: TestCluster
-    var conditions: [NodeHealth]
+    var reports: [NodeHealth]
     /// Messages about conditions.
     var sent: [(from: Int, to: Address, bytes: Int)] = []
     private let former: Set<Int>
@@ -16,7 +16,7 @@ private final class TellingCluster {
     /// - Parameter former: these are of a build that knows no conditions.
     init(_ count: Int, seed: UInt64 = 1, former: Set<Int> = [], configure: @escaping (inout NodeConfiguration) -> Void = { _ in }) {
         self.former = former
-        conditions = Array(repeating: .sample, count: count)
+        reports = Array(repeating: .sample, count: count)
         cluster = TestCluster(count, seed: seed) { configuration in
             let number = Int(configuration.actor.low)
             configuration.attributes = MemberAttributes(
@@ -37,7 +37,7 @@ private final class TellingCluster {
         for _ in 0..<times {
             for number in cluster.members.indices where cluster.members[number].isUp {
                 let lag = ArrivalLag(.region("ams"), median: .milliseconds(number), percentile99: .seconds(1))
-                cluster.handle(Event(.command(.report(conditions[number], lags: [lag]))), at: number)
+                cluster.handle(Event(.command(.report(reports[number], lags: [lag]))), at: number)
             }
             cluster.run(for: .seconds(3))
         }
@@ -45,7 +45,7 @@ private final class TellingCluster {
 
     func known(at number: Int, of other: Int) -> MemberHealth? { cluster.members[number].node.health(of: Sample.actor(other)) }
 
-    var agrees: Bool { telling.allSatisfy { number in telling.allSatisfy { known(at: number, of: $0)?.health == conditions[$0] } } }
+    var agrees: Bool { telling.allSatisfy { number in telling.allSatisfy { known(at: number, of: $0)?.health == reports[$0] } } }
 
     func agrees(withinBeats limit: Int) -> Bool {
         for _ in 0..<limit where !agrees { beat() }
@@ -57,28 +57,28 @@ private final class TellingCluster {
 @Suite struct HealthGossipTests {
     @Test("conditions: a change reaches each member once, within a beat; while nothing changes only sums are sent, rarely")
     func spreading() {
-        let net = TellingCluster(12)
+        let net = ReportingCluster(12)
         #expect(net.agrees(withinBeats: 5))
-        net.submit(5)
+        net.beat(5)
         net.sent = []
-        net.submit(20)
+        net.beat(20)
         #expect(net.sent.count <= 3 * 12 && net.sent.allSatisfy { $0.bytes == 33 })
         net.sent = []
-        net.healthGossip[11].behind = .seconds(6)
-        net.submit()
+        net.reports[11].behind = .seconds(6)
+        net.beat()
         #expect(net.agrees)
         #expect(net.sent.count { $0.bytes > 100 } == 11)
     }
 
     @Test("conditions: what changed during loss and a cut is known everywhere afterwards", arguments: 1...3)
     func healing(seed: UInt64) {
-        let net = TellingCluster(10, seed: seed)
+        let net = ReportingCluster(10, seed: seed)
         net.cluster.lossPartsPerMillion = 100_000
         #expect(net.agrees(withinBeats: 30))
         net.cluster.partition([0, 3, 4, 9])
-        net.submit(5)
-        for number in 0..<10 { net.healthGossip[number].build = "after \(number)" }
-        net.submit(2)
+        net.beat(5)
+        for number in 0..<10 { net.reports[number].build = "after \(number)" }
+        net.beat(2)
         #expect(!net.agrees)
         net.cluster.heal()
         #expect(net.agrees(withinBeats: 40))
@@ -86,40 +86,40 @@ private final class TellingCluster {
 
     @Test("conditions: news that the tree loses is found by comparing")
     func lostNews() {
-        let net = TellingCluster(6)
-        net.submit(8)
+        let net = ReportingCluster(6)
+        net.beat(8)
         net.cluster.filter = { _, effect in
             guard case .sendMessage(_, let bytes) = effect, bytes[3] == HealthMessage.kind else { return true }
-            if case .news? = try? HealthMessage(from: ByteReader(bytes[Envelope.overhead...])).body { return false }
+            if case .updates? = try? HealthMessage(from: ByteReader(bytes[Envelope.overhead...])).body { return false }
             return true
         }
-        net.healthGossip[5].hasCaughtUp = false
+        net.reports[5].hasCaughtUp = false
         #expect(net.agrees(withinBeats: 40))
     }
 
     @Test("conditions: a new process supersedes the old one, also with a generation that was there before", arguments: [false, true])
     func restart(isSameGeneration: Bool) {
-        let net = TellingCluster(4) { if isSameGeneration { $0.generation = 1 } }
+        let net = ReportingCluster(4) { if isSameGeneration { $0.generation = 1 } }
         for round in 0..<4 {
-            net.submit(3)
+            net.beat(3)
             net.cluster.crash(2)
             net.cluster.restart(2)
             net.cluster.run(for: .milliseconds(10))
-            net.healthGossip[2].build = "life \(round)"
+            net.reports[2].build = "life \(round)"
             #expect(net.agrees(withinBeats: 15))
         }
     }
 
     @Test("conditions: who starts after a member's death knows its name, its last words and since when; in the end all forget it")
     func dead() throws {
-        let net = TellingCluster(4) { $0.membership.forgetDownAfter = .seconds(120) }
+        let net = ReportingCluster(4) { $0.membership.forgetDownAfter = .seconds(120) }
         #expect(net.agrees(withinBeats: 5))
         net.cluster.crash(3)
         let death = net.cluster.now
-        net.submit(10)
+        net.beat(10)
         net.cluster.crash(2)
         net.cluster.restart(2, wiped: true)
-        net.submit(4)
+        net.beat(4)
         let member = net.cluster.members[2].node.member(Sample.actor(3))
         #expect(member == nil)
         let known = try #require(net.known(at: 2, of: 3))
@@ -127,14 +127,14 @@ private final class TellingCluster {
         #expect(known.host == "host-3" && known.record == Sample.record(3) && known.health == .sample && known.publishedAt < death)
         #expect(departure.state == .down && departure.since > death && departure.since < death + .seconds(12))
         for _ in 0..<2 {
-            net.submit(35)
+            net.beat(35)
             #expect((0..<3).allSatisfy { net.known(at: $0, of: 3) == nil })
         }
     }
 
     @Test("conditions: members of a former build are sent nothing, say nothing, and stand in nobody's way")
     func mixed() {
-        let net = TellingCluster(8, former: [0, 1, 5])
+        let net = ReportingCluster(8, former: [0, 1, 5])
         #expect(net.agrees(withinBeats: 6))
         net.cluster.handle(Event(.command(.requestLags)), at: 2)
         #expect(net.sent.allSatisfy { ![0, 1, 5].contains($0.from) && ![0, 1, 5].map(Sample.address).contains($0.to) })
@@ -143,8 +143,8 @@ private final class TellingCluster {
 
     @Test("lags: they travel only when somebody asks, are not asked for again at once, and are forgotten")
     func lags() {
-        let net = TellingCluster(4)
-        net.submit(6)
+        let net = ReportingCluster(4)
+        net.beat(6)
         #expect(net.known(at: 0, of: 3)?.lags == [])
         net.sent = []
         for _ in 0..<3 {
@@ -153,7 +153,7 @@ private final class TellingCluster {
         }
         #expect(net.sent.count == 6)
         #expect((1..<4).map { net.known(at: 0, of: $0)?.lags.first?.median } == [1, 2, 3].map { Duration.milliseconds($0) })
-        net.submit(42)
+        net.beat(42)
         #expect(net.known(at: 0, of: 3)?.lags == [])
     }
 

@@ -55,7 +55,7 @@ import Testing
     func again() throws {
         for number in UInt64(0)..<2 { _ = try pair.askAsAnother(number) }
         for _ in 0..<3 { pair.talk() }
-        #expect(pair.notifications.last == .declined(reason: "\(Sample.address(1)) gives copies to others"))
+        #expect(pair.notifications.last == .declined(reason: "\(Sample.address(1)) is busy sending a snapshot to other nodes"))
         #expect(
             pair.receiver.sync.snapshotReceiver.notBefore <= pair.receiver.now + SnapshotLimits.busyPause
                 && pair.receiver.sync.snapshotReceiver.tried.isEmpty)

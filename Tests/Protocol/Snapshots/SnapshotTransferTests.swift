@@ -65,7 +65,7 @@ import Testing
         default: break
         }
         pair.talk()
-        let words = ["cannot make", "versions cheaper", "other tables", "too little room", "cannot make", "paused"][reason]
+        let words = ["cannot make", "cheaper", "different tables", "free disk space", "cannot make", "paused"][reason]
         guard case .declined(let text)? = pair.notifications.first else { return #expect(pair.notifications == [.declined(reason: words)]) }
         #expect(text.contains(words))
         #expect(pair.notifications.count == 1)
@@ -90,7 +90,7 @@ import Testing
         pair.cutAt = 5_000
         pair.talk()
         pair.pass(SnapshotLimits.stall, atTaker: true)
-        #expect(pair.notifications.last == .abandoned(reason: "nothing has come from \(sender) for 60 s"))
+        #expect(pair.notifications.last == .abandoned(reason: "no data from \(sender) for 60 s"))
         #expect(pair.tasks.last == .dropTaken)
         #expect(pair.receiver.sync.snapshotReceiver.sought == nil)
     }
@@ -102,7 +102,7 @@ import Testing
         pair.talk()
         pair.receiver.context.ledger.apply(.completed(Sample.actor(1), versions: first...1_000_000))
         pair.pass(.seconds(20), atTaker: true)
-        #expect((pair.notifications.last == .abandoned(reason: "versions have brought everything meanwhile")) == (first == 1))
+        #expect((pair.notifications.last == .abandoned(reason: "the missing versions have arrived through sync in the meantime")) == (first == 1))
         #expect((pair.receiver.sync.snapshotReceiver.sought == nil) == (first == 1))
     }
 

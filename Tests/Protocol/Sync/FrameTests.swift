@@ -132,7 +132,7 @@ import Testing
             .end(remaining: []),
             .end(
                 remaining: wants,
-                news: SyncFrame.StateFrame(
+                updates: SyncFrame.StateFrame(
                     fingerprint: Fingerprint(high: 5, low: 6), isLast: true,
                     state: PeerState(actors: [ActorState(actor: Sample.actor(3), head: 8)]))),
             .examine(question),
@@ -141,8 +141,8 @@ import Testing
             .sample(.fine(of: ledger), actors: 300),
             .sketch(Sketch(of: ledger, width: 2)),
             .wider,
-            .snapshot(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, copy: 3, offset: 2_048, wants: wants))),
-            .snapshot(.decline(.noRoom)), .snapshot(.offer(copy: 3, offset: 2_048, databaseBytes: 1 << 30)),
+            .snapshot(.ask(.init(shape: 9, room: 1 << 40, pieceBytes: 1_024, snapshot: 3, offset: 2_048, wants: wants))),
+            .snapshot(.decline(.noRoom)), .snapshot(.offer(snapshot: 3, offset: 2_048, databaseBytes: 1 << 30)),
             .snapshot(.piece([1, 2, 3], isLast: true)),
             .snapshot(.more),
         ]

@@ -1,4 +1,4 @@
-import PatinaProtocol
+import PatinaCore
 import Testing
 
 /// The merge rule, alone: every order of delivery of the same rows gives the same row.

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 @Suite struct ActorIDTests {
     @Test("actor id: text forms are read and written")

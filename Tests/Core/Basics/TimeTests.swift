@@ -1,7 +1,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 /// `Instant`, `Duration`, `HybridTimestamp` and `HybridClock`.
 @Suite struct TimeTests {

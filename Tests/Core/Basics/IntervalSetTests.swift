@@ -1,7 +1,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 @Suite struct IntervalSetTests {
     /// Ranges are sorted, and neither overlap nor touch.

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 @Suite struct FingerprintTests {
     private func element(_ number: UInt64) -> Fingerprint {

@@ -3,7 +3,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 @Suite struct LookupsTests {
     @Test("lookups: the position of an actor is that of a binary search", arguments: [0, 1, 16, 17, 200], [0, 40, 64])

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import PatinaCore
-@testable import PatinaProtocol
 
 @Suite struct RandomTests {
     /// From the reference implementations of xoshiro256** and SplitMix64: a change would change every trace.

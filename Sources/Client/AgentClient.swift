@@ -6,48 +6,48 @@ import PatinaWeb
 @_exported import struct PatinaCore.Statement
 @_exported import enum PatinaCore.Value
 
-/// An agent's HTTP API.
+/// A client for the HTTP API of one or more Patina agents.
 ///
-/// Connections are shared by all clients of the process, so there is nothing to close. Cancelling a task gives its request up, and leaving
-/// a loop over rows or events closes their connection.
+/// All clients in a process share their connections, so there is nothing to close. Cancelling a task aborts its request, and leaving a loop
+/// over rows or events closes that connection.
 public struct AgentClient: Sendable {
     let agents: Agents
     let token: String?
 
-    /// How long a request may take until its answer begins, unless its own time-outs ask for more; no further attempt begins after that.
-    /// A transaction that takes longer is a `broken` one.
+    /// How long a request may wait for its response, unless its own timeouts need longer. No retry starts after this time. A transaction
+    /// that takes longer throws `broken`.
     public var timeout: Duration = .seconds(120)
-    /// How long each address of an agent may take to accept a connection.
+    /// The connection timeout for each address of an agent.
     public var connectTimeout: Duration = .seconds(5)
-    /// How often a query is sent again until its first row has come, and a stream until it has begun: for about ten seconds.
+    /// How often a query is retried before its first row, and a stream before it has started. The default covers about ten seconds.
     public var retries = 6
-    /// The pauses between attempts, and how long streams are tried again after a break.
+    /// The backoff between attempts, and how long a broken stream is retried.
     public var reconnect = ReconnectOptions()
-    /// How often the agent shows that it is there while a stream is silent: whole seconds from 1 to 60. Three missing signs are a break.
+    /// The heartbeat interval of idle streams, in whole seconds from 1 to 60. Three missed heartbeats count as a broken connection.
     public var heartbeat: Duration = .seconds(15)
-    /// Told of every break of a stream, and how long it waits until the next attempt.
+    /// Called whenever a stream breaks, with the delay before the next attempt.
     public var onReconnect: (@Sendable (_ error: AgentClientError, _ pause: Duration) -> Void)?
-    /// Told when a stream is back after a break.
+    /// Called when a broken stream has reconnected.
     public var onResume: (@Sendable () -> Void)?
-    /// Told in a sentence of every failure that is not thrown, and what is done about it. Never with the token or with parameters.
+    /// Receives a message for each failure that is retried instead of thrown. Messages never contain the token or parameters.
     public var log: (@Sendable (String) -> Void)?
-    /// For a token that changes: asked before each attempt, in place of the one that the client was made with.
+    /// Supplies a rotating token. It is called before each attempt and overrides the token given to `init`.
     public var tokenSource: (@Sendable () async throws -> String)?
 
     /// - Parameters:
-    ///   - url: of the HTTP API (`api.bind_addr` of the agent's configuration), such as `http://127.0.0.1:8080`, `https://db.example:8080`
-    ///     or `unix:/run/patina.sock`.
-    ///   - token: what the agent's `api.authorization` demands.
-    ///   - tls: for HTTPS. Its files are read here, once.
-    /// - Throws: `misuse` when the URL, the token or a file cannot be one. Nothing is sent yet.
+    ///   - url: the agent's HTTP API (`api.bind_addr` in its configuration), such as `http://127.0.0.1:8080`, `https://db.example:8080` or
+    /// `unix:/run/patina.sock`.
+    ///   - token: the bearer token, if the agent requires one.
+    ///   - tls: the settings for HTTPS. Its files are read once, here.
+    /// - Throws: `misuse` if the URL, the token or a file is invalid. Nothing is sent yet.
     public init(_ url: String, token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
         try self.init([url], token: token, tls: tls)
     }
 
-    /// A client of several agents of one cluster. It asks the first until that fails, then the next, and stays with the one that answers.
+    /// Creates a client that fails over between several agents of one cluster. It starts with the first and stays with whichever responds.
     ///
-    /// A transaction moves on only while it cannot have run. A stream that has begun moves on only where it may begin anew. Transactions
-    /// with an `idempotencyKey`, and `changes`, always go to the first: keys and ids mean something at one agent only.
+    /// A transaction fails over only if it cannot have run. A running stream fails over only if it may restart. Transactions with an
+    /// `idempotencyKey`, and `changes`, always use the first agent, because keys and change ids are local to one agent.
     public init(_ urls: [String], token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
         guard !urls.isEmpty else { throw .misuse("a client needs the URL of at least one agent") }
         agents = Agents(try urls.map { (url) throws(AgentClientError) in try AgentURL(url, tls: tls) })
@@ -55,7 +55,7 @@ public struct AgentClient: Sendable {
         self.token = token
     }
 
-    /// A client of an agent whose place is known.
+    /// Creates a client for a resolved endpoint.
     package init(_ endpoint: WebEndpoint, bearerToken: String? = nil) {
         agents = Agents([AgentURL(endpoint)])
         token = bearerToken
@@ -67,8 +67,8 @@ public struct AgentClient: Sendable {
 
     /// Runs one statement as a transaction.
     ///
-    /// When the answer is lost it is sent again, and the agent runs it once only. After a `broken` error all attempts were in vain, and
-    /// nobody knows whether it was committed. After `lost` it is committed, and the rows that it returned are gone.
+    /// If the response is lost, the client retries, and the agent runs the transaction only once. A `broken` error means that all attempts
+    /// failed and the outcome is unknown. A `lost` error means that it committed, but its returned rows are unavailable.
     @discardableResult
     public func execute(
         _ sql: String, _ parameters: Statement.Parameters = .none, options: ExecuteOptions = ExecuteOptions()
@@ -76,7 +76,7 @@ public struct AgentClient: Sendable {
         try await execute([Statement(sql, parameters)], options: options)
     }
 
-    /// Runs the statements in one transaction: all or none. As above.
+    /// Runs the statements in one atomic transaction. Errors are as for a single statement.
     @discardableResult
     public func execute(
         _ statements: [Statement], options: ExecuteOptions = ExecuteOptions()
@@ -86,67 +86,68 @@ public struct AgentClient: Sendable {
 
     // MARK: Read
 
-    /// Asks for rows. The query is sent when they are iterated, and again each time.
+    /// Creates a query, which is sent each time its rows are iterated.
     ///
     /// - Parameters:
-    ///   - timeout: how long the agent may take for one row; zero: as long as it needs; nil: 60 seconds.
-    ///   - writes: transactions, of any node, that the query has to see: it waits until they are here.
+    ///   - timeout: how long the agent may take for one row. Zero means no limit, and nil means 60 seconds.
+    ///   - writes: transactions from any node that the query must see. The query waits until they have arrived.
     public func query(
         _ sql: String, _ parameters: Statement.Parameters = .none, timeout: Duration? = nil, after writes: TransactionReply...
     ) -> RowQuery {
         RowQuery(client: self, statement: Statement(sql, parameters), timeout: timeout, after: writes.compactMap(\.name))
     }
 
-    /// Whether the agent has caught up with the cluster since its start. Throws `refused` with 503 until then.
+    /// Whether the agent has caught up with the cluster since it started. Throws `refused` with status 503 until then.
     public func ready() async throws(AgentClientError) -> Bool { try await answer(to: .ready, retries: 0) }
 
-    /// How the agent is. Throws when it does not answer, or is ending.
+    /// The agent's health statistics. Throws if the agent does not respond or is shutting down.
     public func health() async throws(AgentClientError) -> AgentHealth { try await answer(to: .health, retries: 0) }
 
-    /// How many rows these tables have together, and which of them do not exist.
+    /// The total row count of these tables, and the names of those that do not exist.
     public func tableStatistics(of tables: [String]) async throws(AgentClientError) -> TableStatistics {
         try await answer(to: .tableStatistics(of: tables), retries: retries)
     }
 
     // MARK: Follow
 
-    /// The rows of a query, and then every change of them, wherever in the cluster it is made.
+    /// Streams the rows of a query and then every change to them, wherever in the cluster it is made.
     ///
-    /// After a break of the connection or a restart of the agent it goes on behind the last change.
+    /// After a broken connection or an agent restart, the stream resumes after the last change.
     ///
-    /// - Parameter restart: what happens when the agent cannot go on there. True: the stream begins anew, and says so by another `begin`
-    ///   event; false: it throws `lost`.
+    /// - Parameter restart: what happens if the agent cannot resume. If true, the stream starts over with a new `begin` event. If false, it
+    ///   throws `lost`.
     public func subscribe(
         _ sql: String, _ parameters: Statement.Parameters = .none, restart: Bool = false
     ) -> EventStream<SubscriptionEvent> {
         EventStream(client: self, cursor: SubscriptionCursor(Statement(sql, parameters)), restarts: restart)
     }
 
-    /// The rows of a query, and all of them again whenever they change. Begins anew by itself when it has to.
+    /// Yields the complete result of a query, and again whenever it changes. It starts over automatically when it cannot resume.
     ///
-    /// Rows that come later stand at the end, whatever `ORDER BY` says.
+    /// New rows are appended at the end, regardless of `ORDER BY`.
     public func live(_ sql: String, _ parameters: Statement.Parameters = .none) -> LiveRows<ResultRow> {
         LiveRows(events: subscribe(sql, parameters, restart: true)) { (row) throws(AgentClientError) in row }
     }
 
-    /// As above, each row as a value of a type of the program's own.
+    /// Like `live`, with each row decoded as `type`.
     public func live<Row: Decodable & Sendable>(
         _ sql: String, _ parameters: Statement.Parameters = .none, as type: Row.Type
     ) -> LiveRows<Row> {
         LiveRows(events: subscribe(sql, parameters, restart: true)) { (row) throws(AgentClientError) in try row.decode(type) }
     }
 
-    /// Which rows of a table change, without their values. After a break there is another `begin`: read the table again.
+    /// Streams the keys of a table's changed rows. A reconnect yields another `begin` event, after which you must read the table again.
     public func updates(of table: String) -> EventStream<UpdateEvent> {
         EventStream(client: self, cursor: UpdateCursor(table: table), restarts: true)
     }
 
-    /// Every change of every replicated row, with its values before and after. Goes on after a break, and in a later run with `after`.
+    /// Streams every change to a replicated row, with old and new values. It resumes after a reconnect, and in a later process with
+    /// `after`.
     ///
     /// - Parameters:
-    ///   - last: the `id` of the last event that was dealt with; nil: begins with the present. Ids are an agent's own: the first
-    ///     agent is asked.
-    ///   - tables: whose changes are told; empty: of all tables.
+    ///   - last: the `id` of the last event that was processed. Nil starts from now. Ids are local to one agent, so the first agent is
+    /// used.
+    ///   - tables: the tables of interest. Empty means all.
     ///   - restart: as in `subscribe`.
     public func changes(after last: UInt64? = nil, tables: [String] = [], restart: Bool = false) -> EventStream<ChangeEvent> {
         EventStream(client: self, cursor: ChangeCursor(after: last, tables: tables), restarts: restart)

@@ -1,27 +1,25 @@
 import PatinaJSON
 import PatinaWeb
 
-/// Why the agent gave no result. The text says what was asked of which agent, what happened, and what to do.
+/// Why a request to an agent failed. The description names the request, the agent, the cause and the next step.
 public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// There was no connection to the agent: the request was not sent.
+    /// The client could not connect, so the request was not sent.
     case unreachable(request: String, reason: String)
-    /// The connection broke, or time ran out, before the answer was whole. Nobody knows whether a transaction was committed.
+    /// The connection broke or timed out before the response was complete. The outcome of a transaction is unknown.
     case broken(request: String, reason: String)
-    /// The agent will not, or cannot, do what it was asked. `reason` is what it said, such as `no such table: notes`; `status` is that of
-    /// HTTP: 200 when a query failed after its first rows.
+    /// The agent responded with an error. `reason` is its message, such as `no such table: notes`. `status` is the HTTP status, which is
+    /// 200 if a query failed after its first rows.
     case refused(request: String, status: Int, reason: String)
-    /// A stream cannot go on where it was: what the program knows of the data may be outdated, and has to be read anew. Of a
-    /// transaction: it is committed, and the rows that it returned are gone.
+    /// A stream cannot resume, so the data must be read again. For a transaction: it committed, but its returned rows are unavailable.
     case lost(request: String, reason: String)
-    /// What came is not what an agent says.
+    /// The response is not one that an agent sends.
     case malformed(request: String, reason: String)
-    /// The program asked for something that cannot be: a URL that is none, a column that is not in the row, a value of another type.
+    /// The caller made a mistake, such as an invalid URL, an unknown column or the wrong type for a value.
     case misuse(String)
     /// The task was cancelled.
     case cancelled
 
-    /// Whether the same request may succeed later, or at another agent: there is no connection, too much was asked at once, or the agent is
-    /// ending.
+    /// Whether the request may succeed later or at another agent: the connection failed, or the agent is overloaded or shutting down.
     public var isTemporary: Bool {
         switch self {
         case .unreachable, .broken: true
@@ -35,7 +33,7 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
         case .unreachable(let request, let reason):
             "\(request): the agent cannot be reached (\(reason)). Is it running, and is this its api.bind_addr?"
         case .broken(let request, let reason):
-            "\(request): \(reason). Ask again; a transaction may have been committed"
+            "\(request): \(reason). Try again; a transaction may have been committed"
         case .refused(let request, let status, let reason):
             status == 200
                 ? "\(request): the query failed after its first rows: \(reason)"
@@ -43,10 +41,10 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
         case .lost(let request, let reason) where request.hasSuffix(AgentRequest.transactions):
             "\(request): the transaction is committed, but its rows are gone: \(reason). Do not send it again: read them from the table"
         case .lost(let request, let reason):
-            "\(request): the stream cannot go on where it was: \(reason). Begin anew, or let `restart: true` do so"
-        case .malformed(let request, let reason): "\(request): this is no answer of an agent: \(reason). Is it the URL of its HTTP API?"
+            "\(request): the stream cannot resume: \(reason). Start a new one, or pass `restart: true`"
+        case .malformed(let request, let reason): "\(request): the response is not from an agent: \(reason). Is this the URL of its HTTP API?"
         case .misuse(let reason): reason
-        case .cancelled: "the request was given up because its task was cancelled"
+        case .cancelled: "the request was aborted because its task was cancelled"
         }
     }
 
@@ -62,7 +60,7 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
 }
 
 extension AgentClientError {
-    /// What happened, without the request and without advice.
+    /// The cause alone, without the request and the advice.
     var reason: String {
         switch self {
         case .unreachable(_, let reason), .broken(_, let reason), .lost(_, let reason), .malformed(_, let reason), .misuse(let reason):
@@ -80,8 +78,8 @@ extension AgentClientError {
             self = .broken(request: place, reason: error.description)
         case .refused:
             let advice =
-                "Its certificate must name the host that is called, and come from the authority in ca_file under [api.tls] of the "
-                + "configuration, or from one that the system trusts; api.uds_path does without certificates"
+                "The agent's certificate must match the host name and be signed by the CA in ca_file under [api.tls], or by "
+                    + "one that the system trusts; api.uds_path needs no certificates"
             self = .unreachable(request: place, reason: "\(error). \(advice)")
         case .timedOut, .cutOff: self = .broken(request: place, reason: error.description)
         case .cancelled: self = .cancelled
@@ -89,7 +87,8 @@ extension AgentClientError {
         }
     }
 
-    /// What an answer without success means. Agents say why in text, in `{"error":…}` or, of a transaction, in `{"results":[{"error":…}]}`.
+    /// The error for an unsuccessful response. Agents give the reason as plain text, as `{"error":…}`, or for a transaction as
+    /// `{"results":[{"error":…}]}`.
     static func refusal(_ head: ClientResponseHead, _ body: [UInt8], _ place: String) -> AgentClientError {
         var reason = String(decoding: body.prefix(2_000), as: UTF8.self)
         while reason.last?.isWhitespace ?? false { reason.removeLast() }

@@ -2,18 +2,19 @@ import PatinaCore
 import PatinaIO
 import PatinaWeb
 
-/// Where an agent's HTTP API is: `http://127.0.0.1:8080`, `https://db.example:8080`, below a path of a proxy, or `unix:/run/patina.sock`.
+/// The parsed URL of an agent's HTTP API: `http://127.0.0.1:8080`, `https://db.example:8080` (optionally with a proxy's path prefix), or
+/// `unix:/run/patina.sock`.
 package struct AgentURL: Sendable, CustomStringConvertible {
     private enum Place: Sendable {
         case endpoints([WebEndpoint])
-        /// Looked up when there is something to send. Over TLS when there is somebody to trust.
+        /// A host name, resolved for each request. It uses TLS if there is a `ServerTrust`.
         case host(HostAddresses, ServerTrust?)
     }
 
     private let place: Place
-    /// What requests name as their host; nil: the endpoint says it.
+    /// The Host header. Nil uses the endpoint's.
     package let host: String?
-    /// Stands before the paths of the API: empty, or `/patina`.
+    /// The prefix of API paths: empty, or for example `/patina`.
     let prefix: String
     package let description: String
 
@@ -24,11 +25,11 @@ package struct AgentURL: Sendable, CustomStringConvertible {
         if case .plain(let address) = endpoint { description = "http://\(address)" } else { description = "\(endpoint)" }
     }
 
-    /// - Parameter tls: for HTTPS. Its files are read.
+    /// - Parameter tls: the settings for HTTPS. Its files are read here.
     package init(_ text: String, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
         func refuse(_ reason: String) -> AgentClientError { .misuse("the URL \(text) \(reason)") }
         guard text.utf8.allSatisfy({ 0x21...0x7E ~= $0 && $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") && $0 != UInt8(ascii: "@") })
-        else { throw refuse("has characters that cannot stand there: write http://host:port, and pass the token by itself") }
+        else { throw refuse("contains invalid characters: use http://host:port, and pass the token separately") }
         if text.hasPrefix("unix:/") {
             place = .endpoints([.unix(path: String(text.dropFirst("unix:".count)))])
             (host, prefix, description) = (nil, "", text)
@@ -75,7 +76,7 @@ package struct AgentURL: Sendable, CustomStringConvertible {
         }
     }
 
-    /// Where to connect, in the order in which it is to be tried; at least one.
+    /// The endpoints to try, in order. There is at least one.
     package func endpoints() async throws(HTTPClientError) -> [WebEndpoint] {
         switch place {
         case .endpoints(let endpoints): endpoints
@@ -83,7 +84,7 @@ package struct AgentURL: Sendable, CustomStringConvertible {
         }
     }
 
-    /// The same for a thread that may block.
+    /// The blocking form of `endpoints`.
     func blockingEndpoints() throws(HTTPClientError) -> [WebEndpoint] {
         switch place {
         case .endpoints(let endpoints): endpoints
@@ -96,11 +97,11 @@ package struct AgentURL: Sendable, CustomStringConvertible {
     }
 }
 
-/// Whom a client trusts over HTTPS, and what it shows. All are paths of PEM files.
+/// A client's HTTPS settings. All values are paths of PEM files.
 public struct TLSOptions: Hashable, Sendable {
-    /// Whose certificates agents must have; nil: one that the system trusts.
+    /// The CA that signs agents' certificates. Nil uses the system trust store.
     public var authority: String?
-    /// Shown to agents that ask for a certificate, together with its key.
+    /// The client certificate for mTLS. Set it together with `key`.
     public var certificate: String?
     public var key: String?
 

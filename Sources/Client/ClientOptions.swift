@@ -1,29 +1,29 @@
 import PatinaCore
 
-/// How a transaction is run.
+/// Options for running a transaction.
 public struct ExecuteOptions: Hashable, Sendable {
-    /// How many other nodes have to have a transaction on their disks before it is answered.
+    /// How many other nodes must have stored the transaction before the agent responds.
     public enum Wait: Hashable, Sendable {
         case nodes(Int)
         case all
-        /// Of the region of the node that is asked.
+        /// Counts only nodes in the agent's region.
         case nodesOfRegion(Int)
         case allOfRegion
     }
 
-    /// How long each statement may take; nil: as long as it needs.
+    /// The time limit for each statement. Nil means no limit.
     public var timeout: Duration?
-    /// Names the transaction: however often it is sent under one key, the node runs it once. Nil: a key of its own, which the attempts of
-    /// this call share. With a key it goes to the first of several agents, and to no other.
+    /// The agent runs a transaction only once per key, however often it is sent. Nil generates a key for the retries of this call. With
+    /// your own key, the transaction goes only to the first of several agents.
     public var idempotencyKey: String?
-    /// Nil: the node that is asked is enough.
+    /// Nil waits for no other node.
     public var wait: Wait?
-    /// After this time the answer comes anyway, and says who is missing; nil: after 10 seconds.
+    /// After this time, the agent responds anyway and lists the missing nodes. Nil means 10 seconds.
     public var waitTimeout: Duration?
-    /// How often it is sent again when no answer comes, or the agent has too much to do.
+    /// How often to retry when there is no response or the agent is overloaded.
     public var retries = 6
-    /// An agent keeps 64 KiB of the rows that a transaction returned for a second answer. Where they were more, `execute` throws `lost`;
-    /// with this it returns, and `areRowsLost` says so.
+    /// An agent keeps up to 64 KiB of a transaction's returned rows for a retry. If there were more, `execute` throws `lost`. With this
+    /// option it returns instead, with `areRowsLost` set.
     public var acceptsLostRows = false
 
     public init(timeout: Duration? = nil, idempotencyKey: String? = nil, wait: Wait? = nil) {
@@ -34,7 +34,7 @@ public struct ExecuteOptions: Hashable, Sendable {
 }
 
 extension ExecuteOptions {
-    /// How long the answer may take: as long as the agent was told that it may, where that is more than usual.
+    /// How long to wait for the response: the default, or longer if the options allow the agent more time.
     func patience(for statements: Int, atLeast usual: Duration) -> Duration {
         guard timeout != nil || wait != nil else { return usual }
         let year = Duration.seconds(365 * 86_400)
@@ -46,7 +46,7 @@ extension ExecuteOptions {
     func check() throws(AgentClientError) {
         guard let key = idempotencyKey?.utf8 else { return }
         guard (1...255).contains(key.count), key.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
-            throw .misuse("an idempotency key has 1 to 255 bytes, and neither line breaks nor other control characters")
+            throw .misuse("an idempotency key must have 1 to 255 bytes and no control characters")
         }
     }
 
@@ -64,17 +64,17 @@ extension ExecuteOptions {
     }
 }
 
-/// The pauses between attempts, and how long a stream that broke is tried again.
+/// The exponential backoff between attempts, and how long a broken stream is retried.
 public struct ReconnectOptions: Hashable, Sendable {
-    /// Before the first attempt; each further pause is twice as long. Up to half of it is taken away at random, so that not all clients
-    /// come at once.
+    /// The delay before the first retry. Each later delay doubles. Jitter shortens each by up to half, so that clients do not all reconnect
+    /// at once.
     public var firstPause: Duration
-    /// What no pause exceeds.
+    /// The maximum delay.
     public var longestPause: Duration
-    /// Attempts in a row before the stream ends with the last error; `Int.max`: never.
+    /// The number of consecutive failures after which a stream throws the last error. `Int.max` retries forever.
     public var attempts: Int
 
-    /// About ten minutes unless told otherwise: that is how long an agent remembers a subscription without a listener.
+    /// The defaults retry for about ten minutes, which is how long an agent keeps a subscription without subscribers.
     public init(firstPause: Duration = .milliseconds(250), longestPause: Duration = .seconds(5), attempts: Int = 125) {
         self.firstPause = firstPause
         self.longestPause = longestPause

@@ -2,31 +2,31 @@ import PatinaCore
 import PatinaIO
 import PatinaWeb
 
-/// Asks the resolver for names, each once for all who want it at the same time. What finds no thread waits for one.
+/// A thread pool for blocking DNS lookups. Concurrent lookups of one name are merged, and lookups queue when all threads are busy.
 ///
-/// A name whose servers are silent takes a thread for many seconds. However many of them there are, they have only a part of the threads
-/// once that is known, and others come first.
+/// A name whose servers do not respond occupies a thread for many seconds. Names that failed last time therefore get only some of the
+/// threads, and other names go first.
 final class NameLookups: Sendable {
-    /// Names that are asked for at once, a thread each.
+    /// The maximum number of concurrent lookups, each on its own thread.
     static let threads = 256
-    /// So many of these parts are for names that had no answer last time.
+    /// The fraction of the threads that may serve names that failed last time.
     private static let partForSilent = (of: 4, taken: 3)
-    /// Names that wait: as many as there may be checks on a host, and redirects of some of them.
+    /// The maximum number of queued names: enough for all health checks of a host and some redirects.
     static let waitingNames = 16_384
 
     private typealias Answer = OneShot<Result<[Address], HTTPClientError>>
 
-    /// Names in their order.
+    /// A FIFO queue of names.
     private struct Line {
         private var names: [String] = []
-        /// How many of them have a thread by now.
+        /// The number of names already dequeued.
         private var taken = 0
 
         var count: Int { names.count - taken }
 
         mutating func append(_ name: String) { names.append(name) }
 
-        /// The one that waits longest; nil: none does.
+        /// The oldest name, or nil if the queue is empty.
         mutating func next() -> String? {
             guard taken < names.count else { return nil }
             let name = names[taken]
@@ -41,12 +41,12 @@ final class NameLookups: Sendable {
 
     private struct State {
         var answers: [String: Answer] = [:]
-        /// Those that had no answer last time.
+        /// The names whose last lookup failed.
         var silent: Set<String> = []
         var waiting = Line()
         var waitingSilent = Line()
         var threads = 0
-        /// Of them, those that ask for silent names.
+        /// The threads that are looking up such names.
         var threadsForSilent = 0
 
         mutating func append(_ name: String) {
@@ -65,7 +65,7 @@ final class NameLookups: Sendable {
                 silent.remove(name)
                 return
             }
-            // Whoever makes names up has these forgotten, and no more.
+            // Bounds the set, even if a caller keeps inventing names.
             if silent.count >= NameLookups.waitingNames { silent = [] }
             silent.insert(name)
         }
@@ -75,13 +75,13 @@ final class NameLookups: Sendable {
     private let resolve: @Sendable (String) throws(HTTPClientError) -> [Address]
     private let state = Monitor(State())
 
-    /// - Parameter resolve: blocks until there is an answer.
+    /// - Parameter resolve: blocks until the lookup is done.
     init(threads: Int = NameLookups.threads, _ resolve: @escaping @Sendable (String) throws(HTTPClientError) -> [Address]) {
         self.threads = threads
         self.resolve = resolve
     }
 
-    /// Those that the resolver knows now. Cancelling the task ends the wait.
+    /// Looks the name up. Cancelling the task ends the wait.
     func addresses(of name: String) async throws(HTTPClientError) -> [Address] {
         let (answer, needsThread) = state.withLock { state -> (Answer?, Bool) in
             if let answer = state.answers[name] { return (answer, false) }
@@ -99,7 +99,7 @@ final class NameLookups: Sendable {
         return try result.get()
     }
 
-    /// Looks up one name after the other, until none waits.
+    /// Looks up queued names until none is left.
     private func work() {
         let limit = max(1, threads * Self.partForSilent.taken / Self.partForSilent.of)
         while true {

@@ -2,13 +2,13 @@ import PatinaCore
 import PatinaIO
 
 extension AgentClient {
-    /// Runs `body` with a client of an agent that is started for it, for tests. The agent is alone, listens on a Unix socket, and goes
-    /// afterwards with its files.
+    /// Starts a standalone agent on a Unix socket and runs `body` with a client for it, for tests. The agent and its files are removed
+    /// afterwards.
     ///
     /// - Parameters:
-    ///   - schema: `CREATE TABLE …`, as in a schema file.
-    ///   - executable: nil: what the variable `PATINA` names, else `patina` on the `PATH`.
-    /// - Throws: `unreachable`, with the agent's last words, when it does not start.
+    ///   - schema: `CREATE TABLE …` statements, as in a schema file.
+    ///   - executable: nil uses the `PATINA` environment variable, or else `patina` on the `PATH`.
+    /// - Throws: `unreachable`, with the end of the agent's log, if the agent does not start.
     public static func withTestAgent<Result>(
         schema: String, executable: String? = nil, isolation: isolated (any Actor)? = #isolation,
         _ body: (AgentClient) async throws -> Result
@@ -25,7 +25,7 @@ extension AgentClient {
     }
 }
 
-/// An agent as a child process, which ends when its input does: also when the test's process is killed.
+/// An agent in a child process. It exits when its standard input closes, so it also ends if the test process is killed.
 private struct TestAgent: Sendable {
     private static let startTime = Duration.seconds(60)
 
@@ -40,7 +40,7 @@ private struct TestAgent: Sendable {
             made = directory
             try Files.write(Array(schema.utf8), to: directory + "/schema.sql")
             try Files.write(Array(Self.configuration(in: directory).utf8), to: directory + "/config.toml")
-            // Other variables of the test could configure it.
+            // Other environment variables could override its configuration.
             let variables = Environment.variables.filter { ["PATH", "LD_LIBRARY_PATH", "TMPDIR"].contains($0.key) }
             process = try ChildProcess(
                 executable: executable, arguments: ["--config", directory + "/config.toml", "agent", "--until-input-ends"],
@@ -62,7 +62,7 @@ private struct TestAgent: Sendable {
         """
     }
 
-    /// Once it answers.
+    /// Waits until the agent is ready.
     func client() async throws(AgentClientError) -> AgentClient {
         let client = AgentClient(.unix(path: directory + "/api"))
         let deadline = ContinuousClock.now + Self.startTime

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaStore
 
-/// A change of a row, as the feed of all changes tells it.
+/// One row change in the change feed.
 public struct RowChangeEvent: Sendable {
     /// Greater than that of every change before it.
     public var id: UInt64
@@ -12,7 +12,7 @@ public struct RowChangeEvent: Sendable {
     public var before: [Value]?
     /// Nil for a row that was deleted.
     public var after: [Value]?
-    /// Who wrote it, and in which version; nil for what the node did by itself.
+    /// The writer and its version. Nil for the node's own internal changes.
     public var origin: CommittedChanges.Origin?
 
     public init(
@@ -27,16 +27,16 @@ public struct RowChangeEvent: Sendable {
     }
 }
 
-/// A part of the feed of all changes.
+/// One message of the change feed.
 public enum ChangeFeedPart: Sendable {
-    /// Comes first: the id of the last change before the feed. For a token again now and then, while only others' tables change.
+    /// The id of the last change so far. It is sent first, and periodically to a restricted token while only hidden tables change.
     case position(UInt64)
     case changes([RowChangeEvent])
-    /// So many rows of these tables changed that they are not told one by one: they have to be read again.
+    /// Too many rows of these tables changed to list them, so the client must read the tables again.
     case missing(tables: [String], id: UInt64)
 }
 
-/// Takes the feed of all changes. Calls come one after the other, all from one thread.
+/// Receives the change feed. All calls come from one thread.
 public protocol ChangeFeedSink: AnyObject, Sendable {
     func open()
     func refuse(_ refusal: SubscriptionRefusal)
@@ -44,19 +44,19 @@ public protocol ChangeFeedSink: AnyObject, Sendable {
     func end(_ reason: SubscriptionEnd)
 }
 
-/// Somebody who follows all changes: a place in the history.
+/// A subscriber to the change feed, which is only a position in the change history.
 final class ChangeClient {
     let number: UInt64
     let sink: any ChangeFeedSink
-    /// The last change that the client has; nil: it begins with the present.
+    /// The last change that the client has. Nil starts from now.
     var last: UInt64?
     var isOpen = false
     var isBusy = false
-    /// Nil: it is told of all tables.
+    /// Nil if the client may see all tables.
     var rights: Rights?
-    /// Commits in a row of which its rights have left nothing.
+    /// The number of consecutive commits that its rights hid completely.
     var silentCommits = 0
-    /// After so many it hears where the feed is: else it would come back to a place that the history has lost.
+    /// After this many, the client is sent its position. Otherwise it might later resume from one that the history has dropped.
     static let silentCommitsMaximum = 16
 
     init(number: UInt64, last: UInt64?, sink: any ChangeFeedSink) {
@@ -69,8 +69,7 @@ final class ChangeClient {
 }
 
 extension Subscriptions {
-    /// Tells `sink` every change of every replicated row, behind the change `last` or from now on. `Store.keepChangeHistory` must have been
-    /// called before.
+    /// Sends `sink` every change to a replicated row, after the change `last` or from now on. Call `Store.keepChangeHistory` first.
     public func followChanges(after last: UInt64?, _ sink: any ChangeFeedSink) -> ClientNumber {
         let client = ChangeClient(number: nextClient, last: last, sink: sink)
         nextClient += 1
@@ -80,7 +79,7 @@ extension Subscriptions {
 
     var hasWaitingChangeClients: Bool { changeClients.contains { !$0.isOpen } }
 
-    /// Gives everybody what is in the history behind their places.
+    /// Sends each client the history after its position.
     func tellChanges() {
         for client in changeClients where !client.isBusy { tell(client) }
     }
@@ -95,11 +94,11 @@ extension Subscriptions {
         do throws(StoreError) {
             let history = HistoryReader(evaluator.connection.connection)
             if !client.isOpen {
-                guard let range = try history.range() else { throw .busy(message: "no history is kept: try again") }
+                guard let range = try history.range() else { throw .busy(message: "the change history is not ready: try again") }
                 if let last = client.last, try !history.contains(last, range) {
                     client.sink.refuse(
                         .query(
-                            "the changes behind \(last) are not there any more: read the tables, then follow without `after`",
+                            "the changes after \(last) are no longer available: read the tables, then subscribe without `after`",
                             code: .historyLost))
                     return changeClients.removeAll { $0 === client }
                 }
@@ -110,10 +109,11 @@ extension Subscriptions {
                 send(.position(last), to: client)
             }
             while !client.isBusy, let last = client.last, changeClients.contains(where: { $0 === client }) {
-                // Read first: the writer may shorten the history at any time, and what is still there afterwards was there before.
+                // Reads before checking the range, because the writer may trim the history at any time. What remains afterwards was there
+                // before.
                 let read = Result { () throws(StoreError) in try history.read(behind: last) }
                 guard let range = try history.range(), try history.contains(last, range) else {
-                    throw .statementRefused(message: "the client was too slow: read the tables, then follow without `after`", sql: "")
+                    throw .statementRefused(message: "the client was too slow: read the tables, then subscribe without `after`", sql: "")
                 }
                 let parts = try read.get()
                 if parts.isEmpty { return }
@@ -145,13 +145,13 @@ extension Subscriptions {
     }
 }
 
-/// Reads the history that the store keeps with its commits.
+/// Reads the change history that the store writes with each commit.
 private struct HistoryReader {
     let connection: Connection
 
     init(_ connection: Connection) { self.connection = connection }
 
-    /// The place where the history begins, and the last change. Nil when there is none.
+    /// From the start of the history to its last change. Nil if there is no history.
     func range() throws(StoreError) -> ClosedRange<UInt64>? {
         guard let floor = try connection.historyFloor() else { return nil }
         let last = try connection.statement("SELECT max(last) FROM __patina_feed")
@@ -160,7 +160,7 @@ private struct HistoryReader {
         return floor...max(floor, UInt64(bitPattern: last.integer(0)))
     }
 
-    /// True for a change of the history, and for the place where it begins. A number between two changes was taken back by a power loss.
+    /// True for a change in the history and for its start. An id in a gap was rolled back by a power loss.
     func contains(_ id: UInt64, _ range: ClosedRange<UInt64>) throws(StoreError) -> Bool {
         if id == range.lowerBound { return true }
         guard range.contains(id) else { return false }
@@ -170,7 +170,7 @@ private struct HistoryReader {
         return try statement.step() && UInt64(bitPattern: statement.integer(0)) >= id
     }
 
-    /// The changes of the next commit behind a change; empty when there are none.
+    /// The changes of the next commit after `id`. Empty if there are none.
     func read(behind id: UInt64) throws(StoreError) -> [(part: ChangeFeedPart, end: UInt64)] {
         let statement = try connection.statement("SELECT first, last, changes FROM __patina_feed WHERE last > ?1 ORDER BY first LIMIT 1")
         try statement.bind(1, Int64(bitPattern: id))
@@ -181,7 +181,7 @@ private struct HistoryReader {
         do throws(MalformedInput) {
             changes = try CommittedChanges(encoded: statement.blob(2))
         } catch {
-            throw .corrupt(message: "the history of changes is damaged: \(error.reason)")
+            throw .corrupt(message: "the change history is corrupted: \(error.reason)")
         }
         var events: [RowChangeEvent] = []
         var origins = changes.origins[...]

@@ -1,13 +1,13 @@
-/// A mistake that tests ask for, to show that they would find it.
+/// A deliberate bug in subscription evaluation. Tests enable one to prove that they would detect it.
 public enum EvaluationMutant: String, Sendable, CaseIterable {
-    /// Rows as they were before a change are not looked at.
+    /// Ignores the old values of changed rows.
     case forgetsFormerRows = "forgets-former-rows"
-    /// The whole WHERE decides which partitions a change touches.
+    /// Uses the whole WHERE clause to decide which partitions a change affects.
     case keepsWholeFilter = "keeps-whole-filter"
-    /// Tables that stand in sub-queries alone do not matter.
+    /// Ignores tables that occur only in subqueries.
     case forgetsSubqueries = "forgets-subqueries"
-    /// Equal rows count once.
+    /// Counts duplicate rows once.
     case takesBagsForSets = "takes-bags-for-sets"
-    /// A restart begins with the query's present result, without telling what changed meanwhile.
+    /// After a restart, adopts the current result without reporting what changed meanwhile.
     case forgetsWhatChangedMeanwhile = "forgets-what-changed-meanwhile"
 }

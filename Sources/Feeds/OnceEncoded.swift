@@ -1,13 +1,13 @@
 import Synchronization
 
-/// Keeps what was made of something, so that it is made once for all who want it.
+/// Caches the wire encodings of a batch of changes, so that each is computed once for all subscribers.
 public final class OnceEncoded: Sendable {
-    /// The form in which a door writes changes.
+    /// A wire format for changes.
     public enum Form: Sendable { case lines, serverSentEvents }
 
     private let made = Mutex<(lines: [UInt8]?, events: [UInt8]?)>((nil, nil))
 
-    /// - Parameter make: called when nobody wanted the form before.
+    /// - Parameter make: called only if this form is not cached yet.
     public func bytes(as form: Form, _ make: () -> [UInt8]) -> [UInt8] {
         made.withLock { made in
             switch form {

@@ -1,10 +1,10 @@
 import PatinaCore
 
-/// How long a query has worked lately: in the present minute and the one before.
+/// The time that a query has used in the current and the previous minute.
 struct RecentCost {
     private static let window = Duration.seconds(60)
 
-    /// When the present window began; nil before the first run.
+    /// The start of the current window. Nil before the first run.
     private var start: Instant?
     private var present = Duration.zero
     /// Nil in the first window.
@@ -18,7 +18,7 @@ struct RecentCost {
         total += work
     }
 
-    /// For each second that has passed. A query that is younger than that has had one.
+    /// The cost per elapsed second, assuming at least one second.
     func perSecond(now: Instant) -> Duration {
         var cost = self
         cost.advance(to: now)

@@ -1,14 +1,14 @@
 import PatinaCore
 import PatinaStore
 
-/// The result of a query as a client has it by what it was told alone. Notes what cannot be, so that tests see it.
+/// Rebuilds a query's result from a subscription's messages, as a client would. It records inconsistencies for tests and the simulator.
 public struct ReplayedResult: Sendable {
     public private(set) var columns: [String] = []
     /// The cells of each row, by its id.
     public private(set) var rows: [UInt64: [UInt8]] = [:]
-    /// The last change that is in the rows.
+    /// The last change that the rows include.
     public private(set) var lastChange: UInt64 = 0
-    /// What contradicts what was said before.
+    /// The messages that contradicted earlier ones.
     public private(set) var faults: [String] = []
 
     public init() {}
@@ -38,13 +38,13 @@ public struct ReplayedResult: Sendable {
         }
     }
 
-    /// The cells of all rows, in an order that equal results share.
+    /// The cells of all rows, sorted so that equal results compare equal.
     public var bag: [[UInt8]] {
         // unordered: sorted
         rows.values.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// What `bag` should be: the query's rows at this moment.
+    /// The expected value of `bag`: the query's current rows.
     public static func bag(of query: Statement, _ reader: StoreReader) throws(StoreError) -> [[UInt8]] {
         let cursor = try reader.prepare(query)
         var rows: [[UInt8]] = []

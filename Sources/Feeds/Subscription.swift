@@ -1,56 +1,56 @@
 import PatinaCore
 import PatinaStore
 
-/// A query that is followed, for all clients that asked for the same.
+/// One subscribed query and its result, shared by all clients that subscribe to the same query.
 final class Subscription {
     let id: SubscriptionID
-    /// In the log.
+    /// Its key in the log.
     let number: Int64
-    /// The query's text with its parameters written out, and more where that does not tell two apart.
+    /// The SQL with expanded parameters, plus a suffix if that alone is ambiguous.
     let identity: String
     let hash: UInt64
     let parameters: [Value]
-    /// Made anew when the schema changes.
+    /// Rebuilt when the schema changes.
     var plan: QueryPlan
     var result = QueryResult()
-    /// Memory that counts for it.
+    /// The bytes counted for it in the budget.
     var countedBytes = 0
     var isRemoved = false
     /// The id of the last change; 0 before the first.
     var lastChange: UInt64 = 0
-    /// The last change that the log has the whole result of.
+    /// The last change that the log's checkpoint includes.
     var savedChange: UInt64 = 0
-    /// How long the query took when it ran first.
+    /// The duration of the first run.
     var time = Duration.zero
     var cost = RecentCost()
-    /// Who listens, in the order in which they came.
+    /// The subscribers, oldest first.
     var clients: [SubscriptionClient] = []
-    /// When the last client went; nil while there is one, also one that waits for its first rows.
+    /// When the last client left. Nil while there is one, even one that is waiting for its first rows.
     var idleSince: Instant?
-    /// The newest changes in their order, as long as somebody has not got them.
+    /// The newest changes in order, kept until all clients have them.
     var newest: [SubscriptionChanges] = []
-    /// The rows that clients are being sent.
+    /// The rows that new clients are receiving.
     var snapshot: ResultSnapshot?
-    /// What has to be looked at.
+    /// The part of the result that must be re-evaluated.
     var touched = Touched.nothing
-    /// The result is in the log alone, and may be behind.
+    /// The result is only in the log, and may be stale.
     var isStored = false
-    /// Memory that it takes when it is read from there; 0 where that is not known, as after a start.
+    /// The memory that the stored result needs when loaded. 0 if unknown, as after a restart.
     var storedBytes = 0
     var hasRun = false
-    /// A query that takes long does not run again before.
+    /// A slow query does not run again before this time.
     var restsUntil = Instant.zero
-    /// A whole run on another thread.
+    /// The state of its full run on another thread.
     var longRun = LongRunState.none
-    /// The last whole run took too long for the thread that all queries share.
+    /// The last full run was too slow for the shared thread.
     var isLong = false
-    /// To find out what changed rows touch failed, or took too long: they touch everything.
+    /// Finding the affected partitions failed or was too slow, so every change affects the whole result.
     var isHardToTouch = false
-    /// How often it kept the thread that all share much longer than it may: within one call of a function SQLite hears nobody.
+    /// How often it far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
     var overruns = 0
-    /// Until then it runs elsewhere, always whole.
+    /// Until this time, it always runs in full on another thread.
     var awayUntil = Instant.zero
-    /// Runs in a row that failed for want of something that others have.
+    /// The number of consecutive runs that failed for lack of resources.
     var failures = 0
 
     enum LongRunState {
@@ -75,18 +75,18 @@ final class Subscription {
         self.plan = plan
     }
 
-    /// Its result is kept up to date.
+    /// Its result is being kept up to date.
     var isFollowed: Bool { hasRun && !isStored }
     var isTouched: Bool { if case .nothing = touched { false } else { true } }
-    /// A client can begin with what is there.
+    /// A new client can start from the current result.
     var isCurrent: Bool { if case .none = longRun { isFollowed && !isTouched } else { false } }
     var isRunningLong: Bool { if case .underWay = longRun { true } else { false } }
     var hasArrived: Bool { if case .arrived = longRun { true } else { false } }
-    /// When it may be brought up to date. Only runs for all rows need a rest, and those that failed.
+    /// The earliest time for the next run. Only full runs and retries are delayed.
     var due: Instant {
         if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { restsUntil }
     }
-    /// Its result has to be brought up to date once it has rested. What takes long does not run for nobody.
+    /// It must be re-evaluated when it is due. A slow query without clients is not.
     var isWaiting: Bool { if case .none = longRun { isFollowed && isTouched && !(isLong && clients.isEmpty) } else { false } }
 
     var query: Statement { Statement(plan.text, .positional(parameters)) }
@@ -102,7 +102,7 @@ final class Subscription {
         }
     }
 
-    /// All rows as of the last change, made once for clients that come at the same time.
+    /// A snapshot of all rows, shared by clients that arrive before the next change.
     func rows(_ account: ResultSnapshot.Account) -> ResultSnapshot {
         if let snapshot, snapshot.lastChange == lastChange { return snapshot }
         let made = ResultSnapshot(result.rows, lastChange: lastChange, bytes: result.bytes, account)
@@ -111,9 +111,9 @@ final class Subscription {
     }
 }
 
-/// A result as of one change. A client that takes its rows slowly keeps them although the result has moved on.
+/// A result as of one change. A slow client keeps it alive after the result has moved on.
 final class ResultSnapshot {
-    /// What all snapshots take together.
+    /// The total size of all snapshots.
     final class Account { var bytes = 0 }
 
     let rows: [SubscriptionRow]
@@ -130,23 +130,23 @@ final class ResultSnapshot {
     deinit { account.bytes -= bytes }
 }
 
-/// One listener: a place in the changes of a subscription, and no queue.
+/// One subscriber. It has a position in the subscription's changes, and no queue.
 final class SubscriptionClient {
     let number: UInt64
     let sink: any SubscriptionSink
     /// The next change to send.
     var next: UInt64
-    /// What comes before the changes.
+    /// The columns and initial rows that are still to be sent.
     var opening: Opening?
-    /// The sink asked for a rest.
+    /// The sink is full.
     var isBusy = false
-    /// When it did so last.
+    /// When the sink last became full.
     var busySince = Instant.zero
 
     struct Opening {
         var columns: [String]?
         var snapshot: ResultSnapshot
-        /// Rows that were sent.
+        /// The number of rows sent.
         var sent = 0
         var time: Duration
     }

@@ -1,33 +1,33 @@
-/// Every bound of subscriptions, by name. Who reaches one is told.
+/// The resource limits and timing of subscriptions. A client that reaches a limit gets an error.
 public struct SubscriptionLimits: Hashable, Sendable {
-    /// Different queries that are followed.
+    /// The maximum number of distinct subscribed queries.
     public var queries = 20_000
-    /// Bytes of results in memory, of all queries together.
+    /// The total memory of all results.
     public var resultBytes = 1 << 30
-    /// Changes of a query that clients can go on from. Older ones are forgotten now and then.
+    /// How many recent changes of a query a client can resume from. Older ones are trimmed periodically.
     public var history: UInt64 = 10_000
-    /// Rows that a client is given at once.
+    /// The number of rows in one message to a client.
     public var rowsAtOnce = 512
-    /// Bytes of logged changes that a client is given at once.
+    /// The bytes of logged changes in one message to a client.
     public var changesAtOnce = 256 << 10
-    /// A query that nobody listens to is not kept up to date after the first time, and forgotten after the second.
+    /// A query without subscribers stops being updated after `idleTime`, and is removed after `lifetime`.
     public var idleTime: Duration = .seconds(30)
     public var lifetime: Duration = .seconds(600)
-    /// How long one query may keep the thread that all others share. Then it runs on a thread of its own, from the beginning.
+    /// How long one query may use the shared thread. It is then restarted on its own thread.
     public var patience = Duration.milliseconds(20)
-    /// How long a turn brings queries up to date before it tells clients. The next turn goes on with the others.
+    /// How long a turn evaluates queries before it notifies clients. The next turn continues with the rest.
     public var turn = Duration.milliseconds(100)
-    /// How long a query may keep that thread when the others have used up the time of a turn.
+    /// The time slice of a query after the turn's time is used up.
     public var haste = Duration.milliseconds(1)
-    /// How long a query runs elsewhere that has kept that thread much longer than it may, twice.
+    /// How long a query is kept off the shared thread after it has twice far exceeded its time slice.
     public var away = Duration.seconds(600)
-    /// How long a run on a thread of its own may take. A query that needs longer cannot be followed.
+    /// The time limit for a run on its own thread. A slower query cannot be subscribed to.
     public var longRun = Duration.seconds(60)
-    /// How often a followed query is tried again that found no memory, room or descriptors: after a second, then after two, and so on.
+    /// How often a query is retried for lack of memory, disk space or file descriptors. The delay doubles from one second.
     public var tries = 5
-    /// In place of these, where there are no other threads and no time passes: steps of SQLite's machine that a run may take.
+    /// The limit in SQLite VM steps, which replaces the time limits in the simulator.
     public var work = 400_000_000
-    /// How much longer a query rests than it ran, when it had to run whole.
+    /// After a full run, the query is delayed by this multiple of its run time.
     public var restFactor = 10
 
     public init() {}

@@ -1,13 +1,13 @@
 import PatinaCore
 import PatinaStore
 
-/// Names a subscription: what clients come back with. Written as a UUID with hyphens.
+/// The id with which a client resumes a subscription, formatted as a UUID with hyphens.
 public struct SubscriptionID: Hashable, Sendable, CustomStringConvertible {
     let bits: ActorID
 
     init(_ bits: ActorID) { self.bits = bits }
 
-    /// Nil for text that is no UUID.
+    /// Nil if the text is not a UUID.
     public init?(_ text: String) {
         guard let bits = ActorID(text) else { return nil }
         self.bits = bits
@@ -16,21 +16,21 @@ public struct SubscriptionID: Hashable, Sendable, CustomStringConvertible {
     public var description: String { bits.description }
 }
 
-/// What a client asks for.
+/// A client's request to start or resume a subscription.
 public struct SubscriptionRequest: Sendable {
     public enum Target: Sendable {
-        /// The subscription with the same query, or a new one.
+        /// Joins the subscription with the same query, or creates one.
         case query(Statement)
         case id(SubscriptionID)
     }
 
     public var target: Target
-    /// The last change that the client has seen: what follows it is sent, and no rows. Nil, or 0 without `skipsRows`: the rows first.
+    /// The last change that the client has seen. Only later changes are sent. With nil, or 0 without `skipsRows`, the rows are sent first.
     public var from: UInt64?
-    /// No rows, only changes: from now on, or those behind `from`.
+    /// Sends only changes: those after `from`, or from now on.
     public var skipsRows: Bool
-    /// Followed from its rows on when the subscription, or a change behind `from`, is forgotten: for clients that cannot ask again.
-    /// Nil: they are refused.
+    /// The query to start over with if the subscription or the changes after `from` are gone, for clients that cannot retry themselves. If
+    /// nil, the request is refused.
     public var otherwise: Statement?
 
     public init(_ target: Target, from: UInt64? = nil, skipsRows: Bool = false, otherwise: Statement? = nil) {
@@ -41,14 +41,14 @@ public struct SubscriptionRequest: Sendable {
     }
 }
 
-/// Why there is no subscription.
+/// Why a subscription request was refused.
 public enum SubscriptionRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-    /// SQLite does not take the statement, or it is none that can be followed.
+    /// The statement is invalid or cannot be subscribed to, or the position is unavailable.
     case query(String, code: ErrorCode = .invalidStatement)
     /// The token lacks a right, or the request names a table that is hidden from the token.
     case forbidden(String)
     case unknown(SubscriptionID)
-    /// A client wants to go on with a query that nobody follows.
+    /// The client wants to resume a query that has no subscription.
     case nothingToResume
     /// A limit is reached. The request may succeed later.
     case overloaded(String)
@@ -87,7 +87,7 @@ public enum SubscriptionRefusal: Error, Hashable, Sendable, CustomStringConverti
 
 /// A row of a subscription's result.
 public struct SubscriptionRow: Hashable, Sendable {
-    /// Stays the same as long as the row is in the result, and is never given to another one.
+    /// Stable while the row is in the result, and never reused.
     public var id: UInt64
     /// The values of its columns, as `ValueCodec` writes them.
     public var cells: [UInt8]
@@ -98,14 +98,14 @@ public struct SubscriptionRow: Hashable, Sendable {
     }
 }
 
-/// How a result changed.
+/// One change to a subscription's result.
 public struct SubscriptionChange: Hashable, Sendable {
     public enum Kind: UInt8, Sendable { case insert, update, delete }
 
     public var kind: Kind
-    /// Of a row that was deleted, what it held last.
+    /// For a delete, the row's last values.
     public var row: SubscriptionRow
-    /// Counts up by one, from 1.
+    /// Consecutive, starting at 1.
     public var id: UInt64
 
     public init(kind: Kind, row: SubscriptionRow, id: UInt64) {
@@ -115,11 +115,11 @@ public struct SubscriptionChange: Hashable, Sendable {
     }
 }
 
-/// Changes that belong together: after them the result is the query's at one moment.
+/// An atomic batch of changes. After it, the result matches the query at one moment.
 public final class SubscriptionChanges: Sendable {
     /// At least one, in ascending order of id.
     public let changes: [SubscriptionChange]
-    /// What doors make of the changes, once for all of their clients.
+    /// The batch's wire encodings, shared by all clients.
     public let encodings = OnceEncoded()
 
     /// - Parameter changes: at least one.
@@ -132,61 +132,61 @@ public final class SubscriptionChanges: Sendable {
     public var last: UInt64 { changes[changes.count - 1].id }
 }
 
-/// A part of what a client gets.
+/// One message of a subscription's stream.
 public enum SubscriptionPart: Sendable {
-    /// Comes first, unless the client goes on from a change.
+    /// Sent first, unless the client is resuming.
     case columns([String])
     case rows(ArraySlice<SubscriptionRow>)
-    /// All rows were sent.
-    /// - time: how long the query ran when it ran first.
-    /// - lastChange: the last change that is in the rows; 0 before the first.
+    /// All initial rows were sent.
+    /// - time: the duration of the query's first run.
+    /// - lastChange: the last change that the rows include, or 0.
     case endOfRows(time: Duration, lastChange: UInt64)
     case changes(SubscriptionChanges)
 }
 
 /// Why a stream ends.
 public enum SubscriptionEnd: Hashable, Sendable {
-    /// For good; the client has to begin anew, with the rows.
+    /// The client must start over with a new subscription.
     case failed(String, code: ErrorCode = .historyLost)
-    /// The node goes away: the client can go on from its last change, here after a restart.
+    /// The node is shutting down. The client can resume here after the restart.
     case interrupted
 
-    /// The same for a client whose stream has not begun.
+    /// The equivalent refusal, for a stream that has not started.
     var refusal: SubscriptionRefusal {
         switch self {
         case .failed(let reason, _): .storage(reason)
-        case .interrupted: .unavailable("the node is on its way down")
+        case .interrupted: .unavailable("the node is shutting down")
         }
     }
 }
 
-/// Takes what a client of a subscription gets. Calls come one after the other, all from one thread.
+/// Receives a subscription's stream. All calls come from one thread.
 public protocol SubscriptionSink: AnyObject, Sendable {
-    /// The subscription is there, and its parts follow. Called first, unless `refuse` is.
+    /// The subscription is accepted. Either this or `refuse` is called first.
     ///
-    /// - Parameter hash: of the query's text with its parameters written out.
+    /// - Parameter hash: the hash of the SQL with expanded parameters.
     func open(_ id: SubscriptionID, hash: UInt64)
 
-    /// There is none, and nothing follows.
+    /// The request is refused. No call follows.
     func refuse(_ refusal: SubscriptionRefusal)
 
-    /// Passes a part on. As `RowSink.flush`.
+    /// Delivers a message, with backpressure as in `RowSink.flush`.
     func send(_ part: SubscriptionPart, resume: @escaping @Sendable () -> Void) -> RowSinkState
 
-    /// Nothing follows. Not called when the client is gone.
+    /// The stream ends. Not called if the client is gone.
     func end(_ reason: SubscriptionEnd)
 }
 
-/// Takes the keys of a table's rows that change. Calls come one after the other, all from one thread.
+/// Receives the keys of a table's changed rows. All calls come from one thread.
 public protocol TableSink: AnyObject, Sendable {
     func open(_ id: SubscriptionID)
     func refuse(_ refusal: SubscriptionRefusal)
-    /// - Parameter changes: at least one; of rows that are gone, `isDeleted`.
+    /// - Parameter changes: at least one.
     func send(_ changes: [ChangedKey], resume: @escaping @Sendable () -> Void) -> RowSinkState
     func end(_ reason: SubscriptionEnd)
 }
 
-/// A row that was written or deleted.
+/// The key of a row that was written or deleted.
 public struct ChangedKey: Hashable, Sendable {
     public var isDeleted: Bool
     /// The primary key's values, in its order.

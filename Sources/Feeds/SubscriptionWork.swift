@@ -1,8 +1,8 @@
-/// What keeping results up to date has cost.
+/// Counters for the work of keeping results up to date.
 public struct SubscriptionWork: Hashable, Sendable {
-    /// Queries that ran for all of their result, the first time included.
+    /// Full runs, including first runs.
     public var wholeRuns = 0
-    /// Queries that ran for some partitions.
+    /// Runs over some partitions only.
     public var partialRuns = 0
     public var changes = 0
 

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A followed query, as an operator sees it.
+/// A subscription as the admin interface lists it.
 package struct SubscriptionSummary: Hashable, Sendable {
     package struct Run: Hashable, Sendable {
         package var table: String
@@ -8,24 +8,24 @@ package struct SubscriptionSummary: Hashable, Sendable {
     }
 
     package var id: SubscriptionID
-    /// What its clients are told as `corro-query-hash`.
+    /// The value of the `corro-query-hash` header.
     package var hash: UInt64
-    /// With its parameters written out.
+    /// With expanded parameters.
     package var sql: String
     /// 0 before the first.
     package var lastChange: UInt64
-    /// What is run when a table changes, for each that the result may depend on.
+    /// For each table that the result may depend on, the SQL that runs when it changes.
     package var runs: [Run]
-    /// How long it has worked in each second of the last minute or two.
+    /// Its average cost per second over the last one or two minutes.
     package var costPerSecond: Duration
 }
 
 extension Subscriptions {
-    /// All that can be gone on with, whether somebody listens or not, in the order in which they began.
+    /// All resumable subscriptions, with or without clients, oldest first.
     package func summaries() -> [SubscriptionSummary] {
         let now = now()
         return all.map { subscription in
-            // After a start only the log knows.
+            // After a restart, only the log has the last change.
             let logged = subscription.isStored ? try? log.lastChange(of: subscription.number) : nil
             return SubscriptionSummary(
                 id: subscription.id, hash: subscription.hash,
@@ -37,7 +37,7 @@ extension Subscriptions {
 }
 
 extension QueryPlan {
-    /// The tables of FROM first, in its order.
+    /// The tables of the FROM clause come first, in order.
     fileprivate var runs: [SubscriptionSummary.Run] {
         var runs: [SubscriptionSummary.Run] = []
         for table in steps.map(\.table) + tables where !runs.contains(where: { $0.table == table }) {

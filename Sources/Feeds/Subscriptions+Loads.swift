@@ -1,25 +1,25 @@
 import PatinaCore
 
-/// What following costs, and who does not keep up.
+/// Statistics on the cost of subscriptions and on slow subscribers.
 package struct FollowingLoad: Hashable, Sendable {
     package struct Query: Hashable, Sendable {
         package var id: SubscriptionID
-        /// With its parameters written out.
+        /// With expanded parameters.
         package var sql: String
         /// Every table that the result may depend on.
         package var tables: [String]
         package var listeners: Int
         package var rows: Int
         package var cost: Duration
-        /// Changes that the listener has yet to take that is furthest behind.
+        /// How many changes the slowest subscriber is behind.
         package var backlog: UInt64
-        /// The longest time for which a listener has taken nothing although there was something.
+        /// The longest time that a subscriber has currently been stalled.
         package var stalled: Duration
     }
 
-    /// In the order in which they began.
+    /// Oldest first.
     package var queries: [Query] = []
-    /// Of all since the start, those that are gone included.
+    /// The total since the start, including removed subscriptions.
     package var cost = Duration.zero
     /// Memory of the results.
     package var resultBytes = 0
@@ -30,7 +30,7 @@ package struct FollowingLoad: Hashable, Sendable {
 }
 
 extension Subscriptions {
-    /// Reads nothing but memory.
+    /// Reads only in-memory state.
     package func loads() -> FollowingLoad {
         let now = now()
         var load = FollowingLoad()

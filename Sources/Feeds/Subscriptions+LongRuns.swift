@@ -1,11 +1,11 @@
 import PatinaCore
 import PatinaStore
 
-/// Queries that take too long for the thread that all others share, and what becomes of those that fail.
+/// Moves slow queries off the shared thread, and handles failed runs.
 extension Subscriptions {
-    /// Runs a part of a query on this thread, within what it may take there.
+    /// Runs part of a query on the shared thread, within its time slice.
     ///
-    /// - Parameter patience: nil: the usual one.
+    /// - Parameter timeSlice: nil uses the default.
     func runHere<Result>(
         _ subscription: Subscription, bytes: Int, patience: Duration? = nil, _ body: (Evaluator.Bound) throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
@@ -14,7 +14,7 @@ extension Subscriptions {
         defer {
             subscription.cost.add(clock.work(since: began), now: began.wall)
             if clock.hasWorked(longerThan: limits.patience * Self.overrun, since: began) {
-                // Once may be the machine's doing.
+                // A single overrun may be the machine's fault.
                 if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
                 subscription.overruns += 1
             }
@@ -22,12 +22,12 @@ extension Subscriptions {
         return try body(Evaluator.Bound(steps: .max, isOver: { self.clock.hasWorked(longerThan: allowed, since: began) }, bytes: bytes))
     }
 
-    /// So many times what a query may take is much longer.
+    /// This multiple of the time slice counts as an overrun.
     private static let overrun = 5
 
-    /// Lets another thread run a query whole. What changes from now on touches it once more.
+    /// Starts a full run on another thread. Changes from now on mark the query again.
     func runLong(_ subscription: Subscription) throws(StoreError) {
-        guard let longRuns else { preconditionFailure("there are other threads") }
+        guard let longRuns else { preconditionFailure("a long run needs other threads") }
         let run = LongRun(
             number: nextLongRun, timeLimit: limits.longRun, sql: subscription.plan.wholeSQL, parameters: subscription.parameters,
             layout: subscription.plan.layout, schema: try evaluator.connection.schemaVersion(),
@@ -39,12 +39,12 @@ extension Subscriptions {
         longRuns.begin(run)
     }
 
-    /// A long run is over. The next turn, which is due at once, tells its clients.
+    /// Accepts the result of a long run. The next turn is due at once and notifies the clients.
     ///
-    /// - Parameter took: without the time for which it waited for a thread or a processor.
+    /// - Parameter took: excludes time spent waiting for a thread or a CPU.
     public func finish(_ number: UInt64, _ result: LongRunResult, took: Duration) {
         let subscription = all.first { if case .underWay(number) = $0.longRun { true } else { false } }
-        // Nobody wants it any more.
+        // The run was cancelled.
         guard let subscription else { return }
         subscription.longRun = .none
         subscription.cost.add(took, now: now())
@@ -64,7 +64,7 @@ extension Subscriptions {
         }
     }
 
-    /// Nobody waits for the result of a query any more, or it would be that of another schema.
+    /// Cancels a long run, because it has no clients or the schema changed.
     func stopLongRun(of subscription: Subscription) {
         switch subscription.longRun {
         case .none: return
@@ -77,15 +77,16 @@ extension Subscriptions {
 
     // MARK: Failures
 
-    /// Damaged pages of the database are no query's doing. Those of the log of subscriptions do not count: it can be made anew.
+    /// Records corruption of the main database, which is not a query's fault. Corruption of the subscription log is not recorded, because
+    /// the log can be reset.
     func note(_ error: StoreError) {
         if case .corrupt = error, damage == nil { damage = error }
     }
 
     static let takesTooLong = StoreError.tooLarge(
-        message: "the query takes too much work to be followed: narrow it, or add an index that it can use")
+        message: "the query takes too much work for a subscription: narrow it, or add an index that it can use")
 
-    /// A run failed, and its result is as it was. What others have taken away for the moment is waited for; anything else ends the query.
+    /// Handles a failed run, which left the result unchanged. Temporary errors are retried, and any other error ends the subscription.
     func failed(_ subscription: Subscription, _ error: StoreError) {
         guard error.isPassing, !subscription.clients.isEmpty, subscription.failures < limits.tries else {
             return end(subscription, Self.refusal(error))
@@ -95,20 +96,19 @@ extension Subscriptions {
         subscription.touched = .everything
     }
 
-    /// What clients are told, with what they can do.
+    /// The error for clients, with advice.
     static func refusal(_ error: StoreError) -> SubscriptionRefusal {
         switch error.ofReader {
         case .busy(let message): .overloaded(message)
         case .corrupt(let message): .storage(message)
         case .sqlite(_, let message, _):
             .query(
-                "the query fails on the rows that are there now (\(message)): mend the row, or let the query pass over such rows, and "
-                    + "subscribe again", code: error.code)
+                "the query fails on the current rows (\(message)): fix the row, or make the query skip such rows, and subscribe again", code: error.code)
         case let other: .query(other.description, code: other.code)
         }
     }
 
-    /// The query cannot be followed any more.
+    /// Ends a subscription and all of its streams.
     func end(_ subscription: Subscription, _ refusal: SubscriptionRefusal) {
         if !subscription.clients.isEmpty, endings.count < Self.endingLimit {
             endings.append((String(subscription.plan.text.prefix(200)), refusal.description))
@@ -118,7 +118,7 @@ extension Subscriptions {
         remove(subscription)
     }
 
-    /// Turns away the clients that wait for the first rows of a query.
+    /// Refuses the clients that are waiting for the query's first rows.
     func refuseStarting(_ subscription: Subscription, _ refusal: SubscriptionRefusal) {
         for start in starting where start.subscription === subscription {
             start.client.sink.refuse(refusal)
@@ -129,7 +129,7 @@ extension Subscriptions {
 
     private static let endingLimit = 16
 
-    /// The queries that have ended although somebody followed them, and why; each is told once, and not all when there are many.
+    /// Returns and clears the subscriptions that ended while they had clients, with the reasons. The list is capped.
     public func takeEndings() -> [(query: String, reason: String)] {
         defer { endings = [] }
         return endings

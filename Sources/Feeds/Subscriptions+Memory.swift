@@ -1,11 +1,11 @@
 import PatinaStore
 
-/// Which results are in memory: those that have room in `SubscriptionLimits.resultBytes`, and that somebody has listened to lately.
+/// Decides which results stay in memory: those that fit in `SubscriptionLimits.resultBytes` and had a client recently.
 extension Subscriptions {
-    /// Bytes that results may still take.
+    /// The unused bytes of the budget.
     var spareBytes: Int { room.spare }
 
-    /// Notes what a subscription takes now: its result, and its query's text, which is there a few times.
+    /// Updates the budget with the subscription's result and the few copies of its SQL.
     func count(_ subscription: Subscription) {
         let bytes = subscription.isRemoved ? 0 : subscription.result.bytes + 4 * subscription.identity.utf8.count
         room.add(bytes - subscription.countedBytes)
@@ -14,10 +14,10 @@ extension Subscriptions {
 
     var tooMuchMemory: StoreError {
         .tooLarge(
-            message: "the results of followed queries take more than \(limits.resultBytes >> 20) MiB with this one: ask for fewer rows")
+            message: "with this query, subscription results take more than \(limits.resultBytes >> 20) MiB: ask for fewer rows")
     }
 
-    /// Where results have outgrown their room, those go to the log that nobody listens to; then the largest ends, whichever grew last.
+    /// If results exceed the budget, evicts idle ones to the log first, and then ends the largest, regardless of which grew last.
     func shedResults() {
         guard spareBytes < 0 else { return }
         var excess = all.reduce(-limits.resultBytes) { $0 + $1.result.bytes }
@@ -29,7 +29,7 @@ extension Subscriptions {
         }
     }
 
-    /// Takes a result out of memory; it is read again, and compared with the query's, when somebody comes.
+    /// Evicts a result from memory. When a client returns, it is reloaded and compared with the query's current rows.
     func store(_ subscription: Subscription) {
         stopLongRun(of: subscription)
         subscription.storedBytes = subscription.result.bytes
@@ -39,7 +39,7 @@ extension Subscriptions {
         count(subscription)
     }
 
-    /// False when other results have taken its room meanwhile: it stays in the log, and who asked for it is told to come again.
+    /// Loads an evicted result. Returns false if it no longer fits; its waiting clients are then told to retry.
     func load(_ subscription: Subscription) throws(StoreError) -> Bool {
         if subscription.storedBytes <= spareBytes {
             (subscription.result, subscription.lastChange, subscription.savedChange) = try log.result(of: subscription.number)
@@ -50,7 +50,7 @@ extension Subscriptions {
             store(subscription)
         }
         guard subscription.storedBytes + subscription.countedBytes <= limits.resultBytes else { throw tooMuchMemory }
-        refuseStarting(subscription, .overloaded("the results of other followed queries have taken the memory: try again later"))
+        refuseStarting(subscription, .overloaded("other subscriptions' results have taken the memory: try again later"))
         subscription.idleSince = now()
         return false
     }

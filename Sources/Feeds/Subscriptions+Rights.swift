@@ -1,9 +1,9 @@
 import PatinaCore
 import PatinaStore
 
-/// Clients with tokens. Those that may follow the same query share it with each other, and with those who need no token.
+/// Enforces the rights of named tokens. All clients that may subscribe to a query share one subscription.
 extension Subscriptions {
-    /// As `subscribe`. A subscription that the token may not follow is one that nobody knows.
+    /// Like `subscribe`. A subscription that the token may not use is reported as unknown.
     package func subscribe(_ request: SubscriptionRequest, _ sink: any SubscriptionSink, by bearer: Bearer?) -> ClientNumber? {
         guard let rights = bearer?.rights, !rights.followsEverything else { return subscribe(request, sink) }
         var request = request
@@ -29,7 +29,7 @@ extension Subscriptions {
         do throws(StoreError) { try evaluator.connection.admit(query.sql, rights) } catch {
             throw SubscriptionRefusal(error)
         }
-        // A plan takes each word for a table that could be one: `SELECT 1 AS x` would be followed only where there is an x.
+        // A plan treats any matching word as a table, so whether `SELECT 1 AS x` is accepted would reveal a hidden table x.
         let schema = evaluator.schema
         let views = schema.views.filter { rights.mayFollow($0.key) }
         guard QueryText(query.sql).mentioned(of: schema.tables, views: views).contains(where: rights.mayFollow) else {
@@ -37,7 +37,7 @@ extension Subscriptions {
         }
     }
 
-    /// Ends the streams of those whose queries mean other tables in the schema of the open snapshot than when they were admitted.
+    /// Checks restricted clients again after a schema change, and ends the streams whose queries now reach other tables.
     func admitAgain() throws(StoreError) {
         let version = try evaluator.connection.schemaVersion()
         guard version != admittedSchema else { return }
@@ -53,14 +53,14 @@ extension Subscriptions {
         admittedSchema = version
     }
 
-    /// As `follow`.
+    /// Like `subscribeToTable`, with a rights check.
     package func follow(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
         guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return follow(table, sink) }
         sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
         return nil
     }
 
-    /// As `followChanges`, for the tables that the token may follow.
+    /// Like `subscribeToChanges`, limited to the tables that the token may subscribe to.
     package func followChanges(after last: UInt64?, _ sink: any ChangeFeedSink, by bearer: Bearer?) -> ClientNumber {
         let number = followChanges(after: last, sink)
         if let rights = bearer?.rights, !rights.followsEverything { changeClients.last?.rights = rights }
@@ -69,7 +69,7 @@ extension Subscriptions {
 }
 
 extension Rights {
-    /// What the token is told of the parts of one commit. Its last change is the last one that the token gets.
+    /// Filters one commit's messages for the token. The commit id becomes that of the last change that the token sees.
     func shown(_ parts: [(part: ChangeFeedPart, end: UInt64)]) -> [(part: ChangeFeedPart, end: UInt64)] {
         var shown: [(part: ChangeFeedPart, end: UInt64)] = []
         var commit: UInt64?

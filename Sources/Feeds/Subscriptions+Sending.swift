@@ -9,7 +9,7 @@ extension Subscriptions {
         if let from = request.from, from > 0 || request.skipsRows, request.otherwise == nil || hasChanges(behind: from, of: subscription) {
             guard from <= subscription.lastChange else {
                 client.sink.end(
-                    .failed("change \(from) is not there yet, the last one is \(subscription.lastChange): subscribe again without `from`"))
+                    .failed("change \(from) does not exist yet, the last one is \(subscription.lastChange): subscribe again without `from`"))
                 return leave(client.number)
             }
             client.next = from + 1
@@ -22,29 +22,29 @@ extension Subscriptions {
         endSlowest()
     }
 
-    /// Whether a client that has seen a change can be told all that came after it.
+    /// Whether all changes after `change` are still available.
     private func hasChanges(behind change: UInt64, of subscription: Subscription) -> Bool {
         guard change < subscription.lastChange else { return change == subscription.lastChange }
         let oldest = try? log.firstChange(of: subscription.number)
         return oldest.map { $0 <= change + 1 } ?? false
     }
 
-    /// Clients that take their first rows slowly keep old results in memory. When these take more than all results may, the client
-    /// that came first has to go.
+    /// Clients that read their initial rows slowly keep old snapshots in memory. If those exceed the budget, the oldest such client is
+    /// disconnected.
     private func endSlowest() {
         while snapshots.bytes > limits.resultBytes {
-            // One that is the present result's goes by itself.
+            // Disconnecting a client of the current snapshot would free nothing.
             let old = all.lazy.flatMap { subscription in
                 subscription.clients.lazy.filter { $0.opening.map { $0.snapshot !== subscription.snapshot } ?? false }
             }
             guard let slowest = old.min(by: { $0.number < $1.number }) else { return }
             slowest.sink.end(
-                .failed("the rows were taken so slowly that there is no more memory for them: subscribe again, and read faster"))
+                .failed("the client read the rows so slowly that there is no more memory for them: subscribe again, and read faster"))
             leave(slowest.number)
         }
     }
 
-    /// Gives a client what it lacks, until it has enough.
+    /// Sends a client its pending messages until its sink is full.
     func send(to client: SubscriptionClient, of subscription: Subscription) {
         do throws(StoreError) {
             while !client.isBusy, let part = try nextPart(for: client, of: subscription) {

@@ -2,10 +2,10 @@ import PatinaCore
 import PatinaStore
 
 extension Subscriptions {
-    /// Touched partitions of one query, to which no more are added: it runs whole.
+    /// Above this many affected partitions, the query runs in full.
     private static let waitingPartitions = 2 * ChangedRows.rowLimit
 
-    /// Finds out which results the changed rows may touch, and where. A query for which that fails is touched everywhere: its run decides.
+    /// Marks the partitions that the changed rows may affect. If that fails for a query, its whole result is marked.
     func touch(_ changed: inout ChangedRows) {
         guard !changed.isEmpty else { return }
         let end = now() + limits.turn
@@ -27,12 +27,12 @@ extension Subscriptions {
                 guard !subscriptions.isEmpty else { continue }
                 let isLoaded = changed.load(step.table, evaluator.connection.connection, withFormerRows: mutant != .forgetsFormerRows)
                 for subscription in subscriptions where subscription.isFollowed || subscription.isRunningLong {
-                    // They pile up while it rests, or runs elsewhere.
+                    // Partitions accumulate while the query is delayed or runs on another thread.
                     if case .partitions(let known) = subscription.touched, known.count > Self.waitingPartitions {
                         subscription.touched = .everything
                     }
                     if case .everything = subscription.touched { continue }
-                    // With the snapshot the changed rows are gone, and nothing would seem to be touched.
+                    // If the snapshot is gone, so are the changed rows, and nothing would appear to be affected.
                     guard isLoaded, evaluator.connection.hasSnapshot, let partitions = partitions(of: subscription, by: index, until: end)
                     else {
                         subscription.touched = .everything
@@ -44,9 +44,9 @@ extension Subscriptions {
         }
     }
 
-    /// The partitions that changed rows of a step's table may touch; nil: all.
+    /// The partitions that the changed rows of a step's table may affect. Nil means all.
     ///
-    /// - Parameter end: of the time that all queries of a turn have for this together. Whoever comes later has to be quick.
+    /// - Parameter end: the deadline for all queries of the turn. Queries after it get the short time slice.
     private func partitions(of subscription: Subscription, by step: Int, until end: Instant) -> [[UInt8]]? {
         let now = now()
         guard !subscription.isHardToTouch, subscription.awayUntil <= now, now <= end + limits.turn else { return nil }
@@ -56,21 +56,21 @@ extension Subscriptions {
                 try evaluator.touched(by: step, subscription.plan, subscription.parameters, bound)
             }
         } catch {
-            // It would take as long each time.
+            // It would be just as slow next time.
             if error == .interrupted, patience == limits.patience { subscription.isHardToTouch = true }
             return nil
         }
     }
 }
 
-/// What the changed rows of a turn have in the columns that queries are told apart by. Many queries ask the same of them, so the rows
-/// are looked at once for each question, and not for each query.
+/// Caches the values of routed columns in a turn's changed rows. Many queries route on the same column, so the rows are scanned once per
+/// column, not once per query.
 private struct ChangedRoutes {
     typealias Question = RouteQuestion
 
     private var answers: [Question: Set<RoutingValue>?] = [:]
 
-    /// Nil when no row counts.
+    /// Nil if no row is relevant.
     mutating func values(_ question: Question, in changed: ChangedRows, _ table: @autoclosure () -> QueryTable?) -> Set<RoutingValue>? {
         if let known = answers[question] { return known }
         let values = table().flatMap { Self.find(question, changed, $0) }
@@ -82,7 +82,7 @@ private struct ChangedRoutes {
         let rows = changed.rows(of: question.table, changing: question.columns, table)
         guard !rows.isEmpty else { return nil }
         guard let routed = question.routed else { return [] }
-        // Rows have no values of generated columns.
+        // Changed rows omit generated columns.
         let column = routed - table.columns[..<routed].count { $0.isGenerated }
         var values = Set<RoutingValue>()
         for row in rows {
@@ -95,7 +95,7 @@ private struct ChangedRoutes {
 }
 
 extension QueryPlan {
-    /// The subscriptions for which changed rows may matter that have these values: all, unless a condition tells them apart.
+    /// The subscriptions that changed rows with these values may affect: all of them, unless the step has a routing condition.
     fileprivate func subscriptions(whichMayTake values: Set<RoutingValue>, at step: Int) -> [Subscription] {
         guard let route = steps[step].route else { return subscriptions }
         switch route.operand {
@@ -135,9 +135,9 @@ extension QueryPlan {
     }
 }
 
-/// The subscriptions of a plan by the value that a column of a changed row must have for them.
+/// A plan's subscriptions, indexed by the value that a changed row must have to affect them.
 struct RoutedSubscriptions {
     var byValue: [RoutingValue: [Subscription]] = [:]
-    /// Those whose value says nothing.
+    /// Those whose value cannot be used for routing.
     var others: [Subscription] = []
 }

@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaStore
 
 extension Subscriptions {
-    /// True when a turn would do something although nothing was committed.
+    /// True if a turn has work even without new commits.
     public var needsTurn: Bool {
         hasWaitingTables || hasWaitingChangeClients || (nextTurn.map { $0 <= now() } ?? false)
     }
@@ -22,7 +22,7 @@ extension Subscriptions {
         return next
     }
 
-    /// A whole turn, where nobody commits on another thread.
+    /// Runs a complete turn. Only for callers where no other thread commits.
     public func turn() {
         prepareTurn()
         var changes: [CommittedChanges] = []
@@ -35,7 +35,7 @@ extension Subscriptions {
 
     private final class Taken: @unchecked Sendable { var commits: [CommittedChanges] = [] }
 
-    /// The first part of a turn: says which tables matter. Then a snapshot is to be opened between two commits, with `openSnapshot`.
+    /// The first part of a turn: tells the store which tables to record. Next, call `openSnapshot` between two commits.
     public func prepareTurn() {
         let now = now()
         for subscription in all {
@@ -43,7 +43,7 @@ extension Subscriptions {
             if now - idle >= limits.lifetime {
                 remove(subscription)
             } else if !subscription.isStored, now - idle >= limits.idleTime {
-                // Of one that never had a result the log knows nothing, and no client its id.
+                // A query that never ran is not in the log, and no client has its id.
                 if subscription.hasRun { store(subscription) } else { remove(subscription) }
             }
         }
@@ -56,26 +56,26 @@ extension Subscriptions {
         settleTables()
     }
 
-    /// May be called on another thread than the rest, as long as nothing else is called meanwhile.
+    /// May be called on another thread, as long as no other method runs meanwhile.
     public func openSnapshot() throws(StoreError) { try evaluator.connection.openSnapshot() }
 
-    /// There is no snapshot that has these changes. They are looked at in the next turn, and nobody is told anything meanwhile.
+    /// Defers changes to the next turn because no snapshot contains them. Clients are not notified meanwhile.
     public func postpone(_ commits: [CommittedChanges]) {
         evaluator.connection.closeSnapshot()
         feed.giveBack(commits)
     }
 
-    /// The second part of a turn: brings results up to date, in the snapshot that was opened with these changes, and tells clients.
+    /// The second part of a turn: updates the results in the open snapshot, which matches these commits, and notifies clients.
     ///
-    /// Whatever fails while one query is evaluated ends that query at most.
+    /// A failure while evaluating one query ends at most that query.
     ///
-    /// - Returns: why the database could not be read; nobody was told anything then, and the next turn looks at the changes.
+    /// - Returns: the error if the database could not be read. No client was notified then, and the next turn retries.
     @discardableResult
     public func take(_ commits: [CommittedChanges]) -> StoreError? { take(commits, beforeTelling: {}) }
 
-    /// As above.
+    /// Like `take(_:)`.
     ///
-    /// - Parameter beforeTelling: called when the results are up to date, unless there is an error.
+    /// - Parameter beforeNotifying: called when the results are up to date, unless there is an error.
     package func take(_ commits: [CommittedChanges], beforeTelling: () -> Void) -> StoreError? {
         var changed = ChangedRows(commits)
         do throws(StoreError) {
@@ -89,7 +89,7 @@ extension Subscriptions {
         }
         let mayLoseSchema = changed.changesSchema || hasOldSchema
         let (evaluated, news) = bringUpToDate()
-        // The temporary tables of the new schema went with the snapshot.
+        // Losing the snapshot also rolled back the new schema's temporary tables.
         hasOldSchema = mayLoseSchema && !evaluator.connection.hasSnapshot
         evaluator.connection.closeSnapshot()
         if evaluator.isCrowded { evaluator.forgetStatements(of: planIndex.all) }
@@ -104,7 +104,7 @@ extension Subscriptions {
         beforeTelling()
         for subscription in news {
             for client in subscription.clients { send(to: client, of: subscription) }
-            // Who is behind by more than a piece reads from the log.
+            // A client that is more than one batch behind reads from the log.
             if subscription.newest.count > 1 || !subscription.clients.contains(where: \.isBusy) { subscription.newest = [] }
         }
         shedResults()
@@ -113,8 +113,7 @@ extension Subscriptions {
         return nil
     }
 
-    /// Evaluates what is touched, as far as one turn has time for it. Gives the numbers of all subscriptions that were evaluated, and those
-    /// that have changes.
+    /// Evaluates marked subscriptions until the turn's time is used up. Returns the numbers of those evaluated, and those that changed.
     private func bringUpToDate() -> (evaluated: Set<Int64>, news: [Subscription]) {
         var evaluated: [Subscription] = []
         var news: [Subscription] = []
@@ -122,7 +121,7 @@ extension Subscriptions {
         var hasTried = false
         let starters = Set(starting.map(\.subscription.number))
         let now = now()
-        // Where the last turn had no time left this one begins.
+        // Continues where the last turn ran out of time.
         let first = nextInTurn.flatMap { number in all.firstIndex { $0.number >= number } } ?? 0
         nextInTurn = nil
         do throws(StoreError) {
@@ -146,9 +145,9 @@ extension Subscriptions {
             }
             if isLogging { try log.commit() }
         } catch {
-            // Nobody could go on from what clients would be told now.
+            // Clients could not resume from changes that are not logged.
             log.rollBack()
-            let reason = "the log of subscriptions cannot be written (\(error)): subscribe again"
+            let reason = "the subscription log cannot be written (\(error)): subscribe again"
             for subscription in evaluated { end(subscription, .storage(reason)) }
             return ([], [])
         }
@@ -164,7 +163,7 @@ extension Subscriptions {
             subscription.isHardToTouch = false
             do throws(StoreError) {
                 var query = try evaluator.connection.examine(subscription.query)
-                // A column without a name is called by its expression, whose parameters have their numbers by now.
+                // An unnamed column is named after its expression, whose parameters are numbered by now.
                 func isAlike(_ new: String, _ old: String) -> Bool { new == old || new.contains("?") && query.text.contains(new) }
                 if query.columns.elementsEqual(columns, by: isAlike) { query.columns = columns }
                 let plan = try plan(for: query)
@@ -180,8 +179,8 @@ extension Subscriptions {
         }
     }
 
-    /// Brings one result up to date, and says whether it has changes. Nil when it is not up to date: another thread runs the query, it is
-    /// tried again, or it has ended.
+    /// Updates one result and returns whether it changed. Nil if it is not up to date, because it runs on another thread, will be retried
+    /// or has ended.
     private func evaluate(_ subscription: Subscription) -> Bool? {
         let isFirst = !subscription.hasRun && !subscription.isStored
         let wasStored = subscription.isStored
@@ -220,30 +219,30 @@ extension Subscriptions {
             try note(changes, of: subscription)
             return true
         } catch {
-            // Its clients would miss these changes for ever.
+            // Otherwise its clients would never receive these changes.
             end(subscription, Self.refusal(error))
             return nil
         }
     }
 
-    /// The rows of a query, in the partitions that are touched or in all. Nil when another thread looks for them.
+    /// Runs the query for its marked partitions, or in full. Nil if another thread runs it.
     private func find(
         _ subscription: Subscription
     ) throws(StoreError) -> (rows: [FoundRow], partitions: [[UInt8]]?, took: Duration?)? {
         let plan = subscription.plan
-        // What was touched since the run began stays touched.
+        // Partitions that were marked since the run began stay marked.
         if case .arrived(let rows, let share, let took) = subscription.longRun {
             subscription.longRun = .none
-            // They become the result, which counts by itself.
+            // The rows become the result, which is counted separately.
             share.giveBack()
             return (rows, nil, took)
         }
-        // Where others have outgrown the room this one goes on, and may grow a little: `shedResults` decides who has to go.
+        // Even if others have exhausted the budget, this run may grow a little. `shedResults` then decides which result goes.
         let bytes = subscription.countedBytes + max(spareBytes, 1 << 20)
         let began = clock.start()
         let isAway = subscription.awayUntil > began.wall
         if case .partitions(let touched) = subscription.touched, plan.partitionTable != nil, !isAway {
-            // When this fails, a run for all rows decides.
+            // If this fails, a full run follows.
             let found = try? runHere(subscription, bytes: bytes) { bound throws(StoreError) in
                 try evaluator.run(plan, subscription.parameters, partitions: touched, bound)
             }
@@ -268,7 +267,7 @@ extension Subscriptions {
             subscription.touched = .nothing
             return (found, nil, nil)
         } catch {
-            // Another thread has more time, and sorts on the disk.
+            // Another thread has more time and can sort on disk.
             if longRuns != nil, error.isPassing {
                 try runLong(subscription)
                 return nil
@@ -291,18 +290,18 @@ extension Subscriptions {
                     partition: change.partition, key: change.key))
         }
         subscription.newest = []
-        // In pieces, so that a client that is slow holds no more than one of them.
+        // Split into batches, so that a slow client holds at most one.
         for piece in pieces(of: entries) {
             try log.append(Array(piece), of: subscription.number)
             if !subscription.clients.isEmpty { subscription.newest.append(SubscriptionChanges(piece.map(\.change))) }
         }
         subscription.snapshot = nil
-        // The whole result is written again when there are as many changes as rows, so that it costs no more than they do.
+        // A checkpoint is written once there are as many changes as rows, so that it costs no more than the changes.
         let unsaved = subscription.lastChange - subscription.savedChange
         guard unsaved > max(limits.history / 2, UInt64(subscription.result.count)) else { return }
         try saveResult(subscription)
         let oldest = subscription.lastChange > limits.history ? subscription.lastChange - limits.history : 0
-        // However many these are, nobody has had them yet.
+        // The newest changes are always kept, because no client has received them yet.
         try log.forget(subscription.number, before: min(oldest, subscription.lastChange - UInt64(changes.count)))
     }
 
@@ -329,7 +328,7 @@ extension Subscriptions {
         return rows.filter { seen.insert($0.cells).inserted }
     }
 
-    /// A step of SQLite's machine, about. Time that was measured would make two runs of a simulation differ.
+    /// The approximate duration of one SQLite VM step. Measured time would make simulations nondeterministic.
     private static let step = Duration.nanoseconds(25)
 
     private func rest(_ subscription: Subscription, took: Duration) {

@@ -1,12 +1,12 @@
 import PatinaCore
 import PatinaStore
 
-/// Keeps the results of queries up to date and tells clients how they change.
+/// Keeps the results of subscribed queries up to date and sends the changes to clients.
 ///
-/// Runs in turns: each looks at one state of the database, at which every result equals its query's. One thread at a time; a simulation
-/// calls `turn`, an agent has a thread that calls its parts.
+/// It works in turns. Each turn reads one snapshot of the database and brings the results in line with it. One thread at a time may use it:
+/// the simulator calls `turn`, and the agent's subscription thread calls the parts of a turn.
 public final class Subscriptions {
-    /// A client, for `resume` and `leave`.
+    /// Identifies a client for `resume` and `leave`.
     public typealias ClientNumber = UInt64
     typealias Start = (subscription: Subscription, client: SubscriptionClient, request: SubscriptionRequest)
 
@@ -21,51 +21,51 @@ public final class Subscriptions {
     private var nextNumber: Int64 = 1
     var nextClient: ClientNumber = 1
     public internal(set) var work = SubscriptionWork()
-    /// What those have cost that are gone.
+    /// The total cost of removed subscriptions.
     var formerCost = Duration.zero
-    /// Set by tests alone.
+    /// Set only by tests.
     public var mutant: EvaluationMutant? { didSet { evaluator.mutant = mutant } }
-    /// Where queries run that take long; nil: all run here, as in a simulation.
+    /// Runs slow queries. If nil, as in the simulator, all queries run on the calling thread.
     let longRuns: (any LongRuns)?
     var nextLongRun: UInt64 = 1
-    /// The subscription with which the next turn begins, when the last one had no time for it.
+    /// The subscription at which the next turn starts, if the last one ran out of time.
     var nextInTurn: Int64?
-    /// The tables that queries are compared with are those of the schema before.
+    /// The evaluator's temporary tables still belong to the previous schema.
     var hasOldSchema = false
-    /// Has what `countedBytes` of all subscriptions are together.
+    /// Holds the sum of all subscriptions' `countedBytes`.
     let room: ResultRoom
     var endings: [(query: String, reason: String)] = []
-    /// What a followed query found: pages of the database are damaged.
+    /// Database corruption that a subscribed query has found.
     public internal(set) var damage: StoreError?
-    /// Of the rows that clients are being sent.
+    /// The memory of the snapshots that clients are receiving.
     let snapshots = ResultSnapshot.Account()
-    /// In the order in which they began.
+    /// Oldest first.
     var all: [Subscription] = []
-    /// By bytes, as `plans`: texts that Swift calls equal may spell a letter in two ways, which are two for SQLite.
+    /// Keyed by bytes, like `plans`. Swift treats Unicode-equivalent strings as equal, but SQLite does not.
     private var byIdentity: [[UInt8]: Subscription] = [:]
     private var byID: [SubscriptionID: Subscription] = [:]
     var plans: [[UInt8]: QueryPlan] = [:]
     var planIndex = PlanIndex()
-    /// Clients of queries that have not run yet.
+    /// The clients that are waiting for their query's first run.
     var starting: [Start] = []
     var owners: [ClientNumber: Subscription] = [:]
     var tables: [TableClient] = []
     var tableIDs: [String: SubscriptionID] = [:]
     var changeClients: [ChangeClient] = []
-    /// Clients of queries whose tokens may not follow everything, and the version of the schema for which all of them were admitted.
+    /// The clients with restricted tokens, and the schema version at which all of them were last checked.
     var restricted: [(number: ClientNumber, rights: Rights)] = []
     var admittedSchema: Int64?
 
-    static let withoutTables = "at least 1 table is required in FROM / JOIN clause: a query without never changes"
+    static let withoutTables = "at least 1 table is required in FROM / JOIN clause: a query without a table never changes"
 
     /// - Parameters:
-    ///   - readers: of the store that has `feed` as an option.
-    ///   - log: where changes are kept, a database of its own; nil: nowhere that outlasts this object.
-    ///   - boot: names the run of the operating system; see `SubscriptionLog`.
-    ///   - now: a clock that never goes back.
-    ///   - worked: how long the calling thread has worked, by which queries are judged; nil: by `now`.
-    ///   - longRuns: runs queries that take long; nil: they run here, and have a bound of steps in place of one of time.
-    ///   - resumed: called from any thread when a client that had enough wants more; `resume` is to be called then.
+    ///   - readers: the readers of the store that has `feed` as an option.
+    ///   - log: the location of the subscription log. Nil keeps it in memory.
+    ///   - boot: the operating system's boot id; see `SubscriptionLog`.
+    ///   - now: a monotonic clock.
+    ///   - worked: the calling thread's CPU time, for measuring queries. Nil uses `now`.
+    ///   - longRuns: runs slow queries. If nil, they run here, limited by VM steps instead of time.
+    ///   - resumed: called from any thread when a full client can take more. The caller must then call `resume`.
     public init(
         _ readers: ReaderSource, feed: CommitFeed, log: StoreLocation?, boot: String, limits: SubscriptionLimits = SubscriptionLimits(),
         random: Random, now: @escaping @Sendable () -> Instant, worked: (@Sendable () -> Instant)? = nil, longRuns: (any LongRuns)? = nil,
@@ -84,10 +84,10 @@ public final class Subscriptions {
         for saved in try self.log.saved() { restore(saved) }
     }
 
-    /// Ends all streams, so that clients go on after a restart, and closes the log.
+    /// Ends all streams so that clients can resume after a restart, and closes the log.
     public func close() {
         for subscription in all { for client in subscription.clients { client.sink.end(.interrupted) } }
-        for start in starting { start.client.sink.refuse(.unavailable("the node is on its way down")) }
+        for start in starting { start.client.sink.refuse(.unavailable("the node is shutting down")) }
         for client in tables { client.end(.interrupted) }
         tables = []
         for client in changeClients { client.end(.interrupted) }
@@ -97,14 +97,14 @@ public final class Subscriptions {
         evaluator.connection.close()
     }
 
-    /// Ends as a process does that is killed: nobody is told, and the log stays as it is.
+    /// Stops like a killed process: clients are not notified, and the log is not marked as closed.
     public func abandon() {
         forgetAll()
         log.abandon()
         evaluator.connection.close()
     }
 
-    /// Plans and subscriptions hold each other, and plans the statements that would keep the connection open.
+    /// Breaks the reference cycles between plans and subscriptions, and frees the statements that would keep the connection open.
     private func forgetAll() {
         for subscription in all { stopLongRun(of: subscription) }
         for plan in planIndex.all { (plan.subscriptions, plan.routed, plan.statements) = ([], [:], PlanStatements()) }
@@ -115,9 +115,9 @@ public final class Subscriptions {
 
     // MARK: Clients
 
-    /// Adds a client. What it gets begins with the next turn where its query is new, else at once.
+    /// Adds a client. Its stream starts at once if the result is current, and otherwise in the next turn.
     ///
-    /// - Returns: nil when the client was refused.
+    /// - Returns: nil if the client was refused.
     public func subscribe(_ request: SubscriptionRequest, _ sink: any SubscriptionSink) -> ClientNumber? {
         do throws(SubscriptionRefusal) {
             var request = request
@@ -136,7 +136,7 @@ public final class Subscriptions {
             let client = SubscriptionClient(number: nextClient, sink: sink, next: 0)
             nextClient += 1
             owners[client.number] = subscription
-            // What nobody listened to may be behind.
+            // A result that had no clients may be stale.
             if subscription.isCurrent {
                 begin(client, of: subscription, request)
             } else {
@@ -150,7 +150,7 @@ public final class Subscriptions {
         }
     }
 
-    /// A client can take more.
+    /// Resumes sending to a client whose sink was full.
     public func resume(_ number: ClientNumber) {
         guard let subscription = owners[number], let client = subscription.clients.first(where: { $0.number == number }) else {
             resumeTable(number)
@@ -160,7 +160,7 @@ public final class Subscriptions {
         send(to: client, of: subscription)
     }
 
-    /// A client is gone.
+    /// Removes a client.
     public func leave(_ number: ClientNumber) {
         starting.removeAll { $0.client.number == number }
         tables.removeAll { $0.number == number }
@@ -190,7 +190,7 @@ public final class Subscriptions {
         if let known = byIdentity[Array(identity.utf8)] { return known }
         if isResuming { throw .nothingToResume }
         guard all.count < limits.queries else {
-            throw .overloaded("\(limits.queries) different queries are followed already: try again later")
+            throw .overloaded("the limit of \(limits.queries) subscribed queries is reached: try again later")
         }
         do throws(StoreError) {
             let plan = try plan(for: query)
@@ -209,11 +209,11 @@ public final class Subscriptions {
         }
     }
 
-    /// Equal for queries that are the same, however their parameters are given.
+    /// A key that is equal for equivalent queries, however their parameters are passed.
     private static func identity(of query: EvaluationConnection.Query) -> String {
         var identity = query.expanded
         if !query.parameters.isEmpty, QueryText.hasCrowdedParameter(query.text) { identity += "\u{0}\(query.text)" }
-        // What SQLite writes of these does not tell all of them apart.
+        // SQLite's expanded text does not distinguish all such values.
         for (number, value) in query.parameters.enumerated() {
             switch value {
             case .real(let real): identity += "\u{0}\(number):\(real.bitPattern)"
@@ -241,7 +241,7 @@ public final class Subscriptions {
         count(subscription)
     }
 
-    /// Forgets a subscription; its clients were told.
+    /// Removes a subscription whose clients have been notified.
     func remove(_ subscription: Subscription) {
         for client in subscription.clients { owners[client.number] = nil }
         subscription.clients = []
@@ -271,11 +271,11 @@ public final class Subscriptions {
                 saved.id, number: saved.number, identity: Self.identity(of: query), hash: TextHash.hash(Array(query.expanded.utf8)),
                 parameters: query.parameters, plan: try plan(for: query))
             add(subscription)
-            // Its result stays in the log until somebody comes back.
+            // The result stays in the log until a client returns.
             subscription.isStored = true
             subscription.idleSince = now()
         } catch {
-            // The schema is another one now, mostly: its clients have to begin anew.
+            // Usually the schema has changed. Its clients must subscribe again.
             try? log.delete(saved.number)
         }
     }

@@ -1,16 +1,17 @@
 import PatinaCore
 import PatinaStore
 
-/// Somebody who is told which rows of a table change.
+/// A subscriber to the keys of one table's changed rows.
 final class TableClient {
     let number: UInt64
     let table: String
     let sink: any TableSink
-    /// No transaction that began before was under way when a turn began: that turn takes the last commit that lacks rows of the table.
+    /// A turn has started with no older transaction still running. That turn takes the last commit that may not have recorded this table's
+    /// rows.
     var isSettled = false
-    /// Told behind that turn.
+    /// The stream opens after that turn.
     var isOpen = false
-    /// Nil while the sink takes what there is.
+    /// The keys that are queued while the sink is full. Nil otherwise.
     var waiting: [ChangedKey]?
 
     init(number: UInt64, table: String, sink: any TableSink) {
@@ -23,10 +24,10 @@ final class TableClient {
 }
 
 extension Subscriptions {
-    /// Tells `sink` the keys of all rows of a table that change from now on.
+    /// Sends `sink` the keys of all rows of a table that change from now on.
     ///
-    /// - Parameter table: its name, letter by letter.
-    /// - Returns: nil when the client was refused.
+    /// - Parameter table: the exact, case-sensitive name.
+    /// - Returns: nil if the client was refused.
     public func follow(_ table: String, _ sink: any TableSink) -> ClientNumber? {
         guard admits(table, sink) else { return nil }
         let client = TableClient(number: nextClient, table: table, sink: sink)
@@ -35,7 +36,7 @@ extension Subscriptions {
         return client.number
     }
 
-    /// Refuses a table that is not there.
+    /// Refuses a table that does not exist.
     private func admits(_ table: String, _ sink: any TableSink) -> Bool {
         if evaluator.schema.table(named: table) != nil { return true }
         sink.refuse(.query("table not found in schema: \(table)", code: .noSuchTable))
@@ -44,10 +45,10 @@ extension Subscriptions {
 
     var hasWaitingTables: Bool { tables.contains { !$0.isOpen } }
 
-    /// At most so many keys wait for a client that is slow. It loses the stream then, and knows that it has to read the table.
+    /// The maximum number of keys queued for a slow client. Its stream then ends with an error, and it must read the table again.
     static let waitingKeys = 10_240
 
-    /// To be called before a turn takes its commits. Asked later, the answer would also be yes for a commit that is left for the next.
+    /// Call this before a turn takes its commits. Afterwards, `isSettled` could also be true for a commit that belongs to the next turn.
     func settleTables() {
         guard hasWaitingTables, feed.isSettled else { return }
         for client in tables { client.isSettled = true }
@@ -61,7 +62,7 @@ extension Subscriptions {
                 continue
             }
             client.isOpen = true
-            // Clients of one table share the name of their stream.
+            // Clients of one table share a stream id.
             let id = tableIDs[client.table] ?? SubscriptionID(.random(using: &random))
             tableIDs[client.table] = id
             client.sink.open(id)
@@ -72,13 +73,13 @@ extension Subscriptions {
         if changed.changesSchema, evaluator.schema.table(named: client.table) == nil {
             return end(client, "the table was dropped", code: .noSuchTable)
         }
-        if changed.missesRows(of: client.table) { return end(client, "more rows changed than can be told: read the table again") }
+        if changed.missesRows(of: client.table) { return end(client, "too many rows changed to list them: read the table again") }
         let keys = changed.keys(of: client.table)
         guard !keys.isEmpty else { return }
         guard var waiting = client.waiting else { return send(keys, to: client) }
         waiting += keys
         client.waiting = waiting
-        if waiting.count > Self.waitingKeys { end(client, "more than \(Self.waitingKeys) changes wait: read the table again") }
+        if waiting.count > Self.waitingKeys { end(client, "more than \(Self.waitingKeys) changes are queued for this client: read the table again") }
     }
 
     private func end(_ client: TableClient, _ reason: String, code: ErrorCode = .historyLost) {
@@ -101,10 +102,10 @@ extension Subscriptions {
 }
 
 extension ChangedRows {
-    /// The rows that changed, each with what became of it in the end. Those that are as they were before are left out.
+    /// The changed rows with their final state. Rows that ended up unchanged are omitted.
     fileprivate func keys(of name: String) -> [ChangedKey] {
         var keys: [ChangedKey] = []
-        /// Of each: how it was, and how it is; nil: not there.
+        /// The first and last values of each row. Nil means that the row did not exist.
         var rows: [(before: [Value]?, after: [Value]?)] = []
         var places: [[Value]: Int] = [:]
         for table in tables where table.table.name == name {

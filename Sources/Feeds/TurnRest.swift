@@ -1,17 +1,17 @@
-/// How long the thread of followed queries rests behind a turn that commits have caused: so that many writes cost little more than one,
-/// and writers keep most of the processor.
+/// Computes how long the subscription thread pauses after a turn. The pause batches many writes into one turn and leaves most of the CPU to
+/// writers.
 package enum TurnRest {
-    /// How much longer it rests than it worked.
+    /// The pause as a multiple of the work time.
     private static let factor = 2
     private static let bounds = Duration.microseconds(200)...Duration.milliseconds(8)
-    /// The most that it rests for having told clients, for each commit of the turn. Where commits are few the writers have time enough,
-    /// and a rest would save no message: the next change would only wait, and the one behind it longer still.
+    /// The maximum pause per commit for the time spent notifying clients. With few commits, writers have enough CPU, and a pause would only
+    /// add latency.
     private static let forCommit = Duration.milliseconds(1)
 
     /// - Parameters:
-    ///   - evaluating: how long the turn took until the results were up to date.
-    ///   - telling: how long it took from there on.
-    ///   - commits: that it looked at.
+    ///   - evaluating: the time until the results were up to date.
+    ///   - notifying: the time after that.
+    ///   - commits: the number of commits in the turn.
     package static func after(evaluating: Duration, telling: Duration, commits: Int) -> Duration {
         let rest = evaluating * factor + min(telling * factor, forCommit * commits)
         return min(max(rest, bounds.lowerBound), bounds.upperBound)

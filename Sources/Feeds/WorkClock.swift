@@ -1,21 +1,21 @@
 import PatinaCore
 
-/// Tells how long a query has worked, without the time for which the machine gave its thread no processor. A query that is taken for a long
-/// one because of that would wait behind all those that are.
+/// Measures a query's CPU time. Wall time would mark a query as slow when its thread was merely descheduled, and it would then queue behind
+/// the really slow ones.
 struct WorkClock {
     struct Start {
         let wall: Instant
         fileprivate let worked: Instant
     }
 
-    /// Reading the thread's time is a system call: one reading serves for so long, and nothing shorter is looked into.
+    /// Reading the thread's CPU time is a system call, so a reading is reused for this long, and shorter runs use wall time.
     private static let grain = Duration.milliseconds(1)
 
     private let now: @Sendable () -> Instant
     private let worked: (@Sendable () -> Instant)?
     private var reading: Start?
 
-    /// - Parameter worked: how long the thread has worked; nil: all time is work.
+    /// - Parameter worked: the thread's CPU time. Nil uses wall time.
     init(now: @escaping @Sendable () -> Instant, worked: (@Sendable () -> Instant)?) {
         self.now = now
         self.worked = worked
@@ -30,14 +30,14 @@ struct WorkClock {
         return start
     }
 
-    /// A millisecond too much at most.
+    /// Overestimates by at most a millisecond.
     func work(since start: Start) -> Duration {
         let passed = now() - start.wall
         guard passed > Self.grain, let worked else { return passed }
         return min(passed, worked() - start.worked)
     }
 
-    /// Cheap as long as less than that has passed.
+    /// Makes no system call until `limit` has passed on the wall clock.
     func hasWorked(longerThan limit: Duration, since start: Start) -> Bool {
         now() - start.wall > limit && worked.map { $0() - start.worked > limit } ?? true
     }

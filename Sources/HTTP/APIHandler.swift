@@ -4,9 +4,9 @@ import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
-/// Answers the requests of the HTTP API: checks who asks, finds the route, and sheds what is too much.
+/// Handles the requests of the HTTP API: authenticates the client, finds the route and sheds excess load.
 ///
-/// It is called where connections are served, so nothing here waits: data comes back on the threads that have it.
+/// It runs on the threads that serve connections, so it never blocks. The database threads send the responses.
 final class APIHandler: AnyThreadHandler {
     let backend: any ClientAccess
     /// For reads without a named token.
@@ -16,14 +16,14 @@ final class APIHandler: AnyThreadHandler {
     let authorization: Authorization
     private let hasNamedTokens: Bool
     let limits: HTTPLimits
-    /// What the agent knows of itself that an operator should look at.
+    /// The agent's own health problems, for `/v1/status`.
     let problems: @Sendable () -> [String]
     private let crossOrigin: CrossOrigin
-    /// By `Route.Lane`.
+    /// One limit for each `Route.Lane`.
     private let lanes: [ConcurrencyLimit]
     private let turns = Turns()
     let memory: StatementMemory
-    /// What `/v1/cluster` answers; nil: it and its page are switched off.
+    /// The cached response of `/v1/cluster`. Nil if that route and the cluster page are disabled.
     let overview: SharedAnswer<ClusterAnswer>?
 
     init(
@@ -54,11 +54,11 @@ final class APIHandler: AnyThreadHandler {
         return .refuse(refusal)
     }
 
-    /// What says the same to everybody, and so needs no token.
+    /// Static responses, which need no token.
     private static func page(_ head: RequestHead, _ route: Route?) -> Response? {
         switch head.method {
         case .get, .head: route?.page
-        // Of the server as a whole (RFC 9110, 9.3.7): Apache looks so whether one is there.
+        // `OPTIONS *` addresses the whole server (RFC 9110, 9.3.7). Apache uses it as a liveness check.
         case .options where head.hasPath("*"): .allowing(Route.allMethods, status: 204)
         case .options: route.flatMap { $0.page == nil ? nil : .allowing($0.methods, status: 204) }
         case .post, .put, .delete, .patch, .other: nil
@@ -104,10 +104,10 @@ final class APIHandler: AnyThreadHandler {
         }
     }
 
-    /// - Parameter turn: kept until the request is answered.
+    /// - Parameter permit: held until the response is sent.
     private func begin(_ request: Request, _ exchange: Exchange, _ turn: Turns.Turn?) {
         guard let route = Route.of(request.head), let operation = route.operation(request.head.method) else {
-            preconditionFailure("a request without an operation was answered by its head")
+            preconditionFailure("accept() responds to every request that has no operation")
         }
         let query = RequestQuery(request.head.query)
         var call = Route.Call(request: request, query: query, exchange: exchange, limit: lanes[route.lane.rawValue], turn: turn)
@@ -119,7 +119,7 @@ final class APIHandler: AnyThreadHandler {
         }
     }
 
-    /// Looks at the token once more, as it may have been revoked while the body came, and ties the call to it.
+    /// Checks the token again, because it may have been revoked while the body arrived, and binds the call to it.
     private func admit(_ call: inout Route.Call, to route: Route) -> Response? {
         switch authorization.verdict(on: call.request.head) {
         case .everything: return nil
@@ -127,13 +127,13 @@ final class APIHandler: AnyThreadHandler {
         case .named(let bearer):
             if let refusal = route.need.refusal(of: bearer.rights) { return refusal }
             call.bearer = bearer
-            // A transaction that has begun is answered: its client has to know whether it was committed.
+            // Revoking a token does not abort a running transaction: its client must learn whether it committed.
             if route.nature != .writes { call.exchange = call.exchange.relayed(revokedBy: bearer.watch) }
             return nil
         }
     }
 
-    /// What is wrong with a request.
+    /// The error response for a malformed request.
     private func refusal(_ error: any Error, of body: [UInt8], for route: Route) -> Response {
         switch error {
         case let error as RequestQuery.Malformed: .text(400, error.description)
@@ -141,14 +141,14 @@ final class APIHandler: AnyThreadHandler {
             switch error.kind {
             case .syntax: .text(400, "the body is not JSON: \(error)")
             case .shape:
-                // The form is looked at before the end is known.
+                // The decoder reports a wrong shape before it has seen a later syntax error.
                 if let mistake = JSONReader.mistake(in: body) {
                     .text(400, "the body is not JSON: \(mistake)")
                 } else if route.lane == .transactions, (try? StatementDecoder.statement(body)) != nil {
                     .text(
                         422,
-                        "the body is one statement, where a list of them is expected: put it into one more pair of brackets, "
-                            + "as in [[\"SELECT ?1\", [1]]]")
+                        "the body is one statement, but a list of statements is expected: add a pair of brackets, as in "
+                            + "[[\"SELECT ?1\", [1]]]")
                 } else {
                     .text(422, "the body has the wrong form: \(error)")
                 }

@@ -1,7 +1,7 @@
 import PatinaAccess
 import PatinaWeb
 
-/// Who may ask: the endpoint that a request names, and its bearer token. Applies to every route, and to paths that are none.
+/// Checks a request's endpoint name and bearer token. Applies to every path, including unknown ones.
 struct Authorization: Sendable {
     var endpointName: String?
     var authenticator = Authenticator()
@@ -15,7 +15,7 @@ struct Authorization: Sendable {
 
     func verdict(on head: RequestHead) -> Verdict {
         if let endpointName, let requested = head.value(of: "x-corrosion-requested-endpoint-name") {
-            // What was not UTF-8 has replacement characters by now.
+            // Invalid UTF-8 has already been replaced with U+FFFD.
             guard !requested.unicodeScalars.contains("\u{FFFD}") else { return .refused(.empty(400)) }
             guard requested == endpointName else { return .refused(.empty(421)) }
         }

@@ -4,24 +4,24 @@ import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
-/// Writes the feed of all changes, an object a line:
+/// Writes the response of `/v1/changes`, one JSON object per line:
 ///
 /// ```json
 /// {"position":4294967296}
 /// {"change":{"id":4294967297,"commit":4294967297,"table":"apps","type":"update","key":[1],"old":{…},"new":{…},"actor":"…","version":7}}
 /// ```
 ///
-/// Unchecked because the calls of a `ChangeFeedSink` come one after the other.
+/// Unchecked because the calls to a `ChangeFeedSink` are serialized.
 final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
     private let heartbeat: Heartbeat
     private let inlineCodes: Bool
-    /// Of these alone changes are told; empty: of all.
+    /// The tables whose changes are sent. Empty means all tables.
     private let tables: Set<String>
-    /// Groups of changes without one for this client since it last heard a position.
+    /// The number of batches with no change for this client since it last received a position.
     private var silentGroups = 0
-    /// Whoever follows a quiet table hears where the feed is at least so often, and so can go on from there.
+    /// A subscriber to a quiet table receives the position at least this often, so that it can resume from there.
     private static let silentGroupsMaximum = 16
 
     init(to exchange: Exchange, tables: Set<String>, place: ConcurrencyLimit.Place, heartbeat: Heartbeat, inlineCodes: Bool) {
@@ -78,7 +78,7 @@ final class ChangeFeedAnswer: ChangeFeedSink, @unchecked Sendable {
 
     func end(_ reason: SubscriptionEnd) { exchange.end(reason, inlineCodes: inlineCodes) }
 
-    /// Tables of the node's own are nobody's data.
+    /// Internal tables are left out unless the client names them.
     private func isWanted(_ table: String) -> Bool { tables.isEmpty ? !table.hasPrefix("__") : tables.contains(table) }
 
     private static func write(_ event: RowChangeEvent, to lines: inout JSONWriter) {

@@ -1,13 +1,13 @@
 import Synchronization
 
-/// How many requests of a route may be worked on at once. What is over it is refused at once instead of waiting.
+/// Limits the number of concurrent requests of a route. Excess requests are rejected at once and never queued.
 final class ConcurrencyLimit: Sendable {
     let maximum: Int
     private let current = Atomic<Int>(0)
 
     init(_ maximum: Int) { self.maximum = maximum }
 
-    /// A place, to be given back with `leave()`; false when all are taken.
+    /// Takes a slot, which `leave()` releases. Returns false if all slots are taken.
     func enter() -> Bool {
         if current.add(1, ordering: .relaxed).newValue <= maximum { return true }
         leave()
@@ -16,10 +16,10 @@ final class ConcurrencyLimit: Sendable {
 
     func leave() { current.subtract(1, ordering: .relaxed) }
 
-    /// As `enter`, for a request whose end may come from several sides; nil when all places are taken.
+    /// Like `enter`, for a request that can end in several ways. Returns nil if all slots are taken.
     func place() -> Place? { enter() ? Place(self) : nil }
 
-    /// A place that is given back once, at the latest when it is let go.
+    /// A slot that is released exactly once, at the latest on deinit.
     final class Place: Sendable {
         private let limit: ConcurrencyLimit
         private let isTaken = Atomic(true)

@@ -1,16 +1,16 @@
 import PatinaWeb
 
-/// What pages of other origins may do in a browser: nothing, unless the configuration names theirs.
+/// The CORS policy. Web pages from other origins have no access unless the configuration lists their origin.
 struct CrossOrigin: Sendable {
     /// Origins whose pages may read (`api.allowed_origins`); `*`: all.
     var readers: [String] = []
-    /// Those whose pages may run transactions as well (`api.writing_origins`).
+    /// Origins whose pages may also run transactions (`api.writing_origins`).
     var writers: [String] = []
-    /// Names under which a proxy offers the agent, with the port if it is not the usual one (`api.allowed_hosts`): pages there are the
-    /// agent's own, also where the proxy calls it otherwise.
+    /// Host names under which a proxy serves the agent, with the port if it is not the default (`api.allowed_hosts`). Pages from these
+    /// hosts count as same-origin even if the proxy rewrites the Host header.
     var hosts: [String] = []
 
-    /// - Parameter origin: nil: not known.
+    /// - Parameter origin: nil if the browser did not send one.
     private func mayWrite(_ origin: String?) -> Bool { writers.contains("*") || origin.map { writers.contains($0) } == true }
     private func mayRead(_ origin: String?) -> Bool {
         readers.contains("*") || origin.map { readers.contains($0) } == true || mayWrite(origin)
@@ -20,7 +20,7 @@ struct CrossOrigin: Sendable {
         route?.nature == .writes ? mayWrite(origin) : mayRead(origin)
     }
 
-    /// The answer to what a page may not send; nil for programs, for pages of the agent itself, and where it may.
+    /// The response to a forbidden cross-origin request. Nil for non-browser clients, same-origin pages and allowed origins.
     func refusal(of head: RequestHead, _ route: Route?) -> Response? {
         let isHarmless = route?.nature ?? .harmless == .harmless
         let beginsSomething = head.method == .get && !isHarmless
@@ -37,16 +37,16 @@ struct CrossOrigin: Sendable {
     }
 
     private static func refusal(_ origin: String?, _ route: Route?) -> Response {
-        let page = origin.map { "pages of \($0.prefix(255))" } ?? "pages of other sites"
-        if route?.nature == .writes { return .text(403, "\(page) may not write here: api.writing_origins names those that may\n") }
-        // Browsers do not say whose a link or an image is, so no key would help.
+        let page = origin.map { "pages from \($0.prefix(255))" } ?? "pages from other sites"
+        if route?.nature == .writes { return .text(403, "\(page) may not write to this agent: add the origin to api.writing_origins\n") }
+        // Browsers send no origin for links and images, so no setting could allow them.
         guard origin != nil else {
-            return .text(403, "links and images of other sites may not use this agent: open the address itself, without a link\n")
+            return .text(403, "links and images on other sites may not use this agent: open the URL directly\n")
         }
-        return .text(403, "\(page) may not use this agent: api.allowed_origins names those that may read\n")
+        return .text(403, "\(page) may not use this agent: add the origin to api.allowed_origins\n")
     }
 
-    /// The fields that let a browser show an answer to the page that asked; none for other clients and pages.
+    /// The CORS response headers for an allowed origin. Empty for all other requests.
     func fields(for head: RequestHead) -> [HeaderField] {
         guard !readers.isEmpty || !writers.isEmpty, let origin = head.value(of: "origin"), mayRead(origin) else { return [] }
         return [
@@ -55,7 +55,7 @@ struct CrossOrigin: Sendable {
         ]
     }
 
-    /// The answer to a browser that asks whether it may send a request; nil for anything else.
+    /// The response to a CORS preflight request. Nil for any other request.
     func preflight(_ head: RequestHead, _ route: Route?) -> Response? {
         guard head.method == .options, head.value(of: "access-control-request-method") != nil else { return nil }
         let fields = fields(for: head)
@@ -72,13 +72,13 @@ struct CrossOrigin: Sendable {
             ])
     }
 
-    /// An exchange whose answer has the fields.
+    /// Wraps an exchange so that its response has the CORS headers.
     func exchange(_ exchange: Exchange, for head: RequestHead) -> Exchange {
         let fields = fields(for: head)
         return fields.isEmpty ? exchange : Exchange(carrier: Carrier(exchange, fields), number: 0)
     }
 
-    /// Adds fields to the head of whatever answer comes.
+    /// Adds headers to every response.
     private final class Carrier: ExchangeCarrier {
         private let exchange: Exchange
         private let fields: [HeaderField]
@@ -105,7 +105,7 @@ struct CrossOrigin: Sendable {
 
         func finish(_ number: Int32) { exchange.finish() }
         func abort(_ number: Int32) { exchange.abort() }
-        /// The exchange goes with its last user.
+        /// The wrapped exchange is released when its last reference goes.
         func release(_ number: Int32) {}
         func onGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) { exchange.onGone(body) }
         func isGone(_ number: Int32) -> Bool { exchange.isGone }

@@ -10,7 +10,7 @@ extension APIHandler {
         let (request, query, exchange, limit, turn) = (call.request, call.query, call.exchange, call.limit, call.turn)
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let wait = try DurableWait(query)
-        // What was not UTF-8 has replacement characters by now: two such keys could be one.
+        // Invalid UTF-8 has already been replaced with U+FFFD, which could make two different keys equal.
         let key = request.head.value(of: "idempotency-key").map { $0.unicodeScalars.contains("\u{FFFD}") ? nil : RequestKey($0) }
         if case .some(nil) = key {
             return exchange.respond(.text(400, "the header idempotency-key must have 1 to \(RequestKey.byteLimit) bytes of UTF-8"))
@@ -23,7 +23,7 @@ extension APIHandler {
             let most = memory.statements(in: request.body.count)
             guard let many = try StatementDecoder.statements(request.body, atMost: most) else {
                 return exchange.respond(
-                    .text(413, "the transaction has more than the \(most) statements that there is memory for; make several of it"))
+                    .text(413, "the transaction has more than the \(most) statements that fit in memory; split it into several"))
             }
             share = memory.take(many.count, of: request.body.count)
             guard share != nil else { return exchange.respond(.text(503, "too many large transactions at once: try again later")) }
@@ -39,7 +39,7 @@ extension APIHandler {
         let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, turn, share] result in
             defer { withExtendedLifetime(turn) {} }
             limit.leave()
-            // Before the answer: the client may send the next one at once.
+            // Released before the response, because the client may send its next request at once.
             share?.giveBack()
             switch result {
             case .success(let outcome):
@@ -65,7 +65,7 @@ extension APIHandler {
                     limit.leave()
                     return exchange.respond(
                         .error(
-                            503, "what `after` names has not arrived here: try again later, or at the node that wrote it", code: .timeout))
+                            503, "the versions in `after` have not reached this node: try again later, or query the node that wrote them", code: .timeout))
                 }
                 let answer = RowAnswer(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
                 exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
@@ -76,12 +76,12 @@ extension APIHandler {
         exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
     }
 
-    /// Answers once others have the transaction as well. It is committed here, so the status is 200 whatever they say.
+    /// Responds once other nodes have confirmed the transaction. It is committed locally, so the status is 200 either way.
     private func confirm(
         _ outcome: TransactionOutcome, _ wait: DurableWait, since start: ContinuousClock.Instant, _ blobs: BlobForm, _ exchange: Exchange
     ) {
         Task {
-            // Of nothing everybody has all.
+            // A transaction that changed nothing needs no confirmation.
             var confirmation = ConfirmedVersion(version: 0, holders: [], missing: [])
             if let version = outcome.version {
                 confirmation = await defaultWriter.confirm(version, by: wait.wanted, isRegional: wait.isRegional, timeout: wait.patience)
@@ -162,7 +162,7 @@ extension APIHandler {
 }
 
 extension StoreError {
-    /// Trying again later may help: the request itself is fine.
+    /// The request is valid, and a later retry may succeed.
     var isOverload: Bool {
         switch self {
         case .busy, .closed: true

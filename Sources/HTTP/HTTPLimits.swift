@@ -1,24 +1,24 @@
 import PatinaWeb
 
-/// Every bound of the HTTP API, by name. Reaching one answers a clear status; none grows with what clients send.
+/// The resource limits of the HTTP API. Reaching one produces an error status, so clients cannot make memory grow without bound.
 public struct HTTPLimits: Hashable, Sendable {
-    /// Bytes of one request body (`api.max_body_bytes`). More is refused with 413 and not kept.
+    /// The maximum size of a request body (`api.max_body_bytes`). A larger body is discarded with status 413.
     public var bodyBytes = 64 * 1_024 * 1_024
-    /// Requests of one data route that are worked on at once. One more is refused with 503.
+    /// The maximum number of concurrent requests on one data route. Further requests get status 503.
     public var dataRequests = 128
-    /// The same for `/v1/table_stats` and `/v1/health`.
+    /// The same limit for `/v1/table_stats` and `/v1/health`.
     public var statusRequests = 4
-    /// Tables that one `/v1/table_stats` may name.
+    /// The maximum number of tables in one `/v1/table_stats` request.
     public var countedTables = 1_000
-    /// How long a query may take for a row when the request does not say.
+    /// The default time that a query may take to produce a row.
     public var queryTimeout: Duration = .seconds(60)
-    /// Bytes of a body that is read where connections are served. A longer one would hold them up, and is read elsewhere.
+    /// Bodies up to this size are parsed on the connection's thread. Larger ones would delay other connections and are parsed in a task.
     public var inlineBytes = 16 * 1_024
-    /// Larger bodies are worked on one after another.
+    /// Bodies above this size are processed one at a time.
     public var largeBytes = 1_024 * 1_024
-    /// Bytes of a query's answer that are sent in one go. Behind the first piece of a longer one, nearly twice as many.
+    /// The size of the first chunk of a query's response. Later chunks are almost twice as large.
     public var rowBytes = 64 * 1_024
-    /// Those of connections.
+    /// The limits on connections.
     public var web = WebLimits()
 
     public init() {}

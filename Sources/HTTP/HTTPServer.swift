@@ -4,29 +4,29 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaWeb
 
-/// The HTTP API on one socket, HTTP/1.1 and HTTP/2 alike.
+/// Serves the HTTP API on one socket, over HTTP/1.1 and HTTP/2.
 public final class HTTPServer: Sendable {
-    /// What every server of an agent has in common.
+    /// The settings that all of an agent's API servers share.
     public struct Configuration: Sendable {
-        /// What clients are shown over TLS; nil: they speak plainly.
+        /// The TLS certificate. Nil for plain HTTP.
         public var identity: ServerIdentity?
         public var endpointName: String?
         public var bearerToken: String?
         /// Named tokens, beside `bearerToken` or alone.
         package var tokens: (any TokenSource)?
         public var limits = HTTPLimits()
-        /// Names under which clients on the same host may call it beside its own, for those of a proxy; `*`: all. They matter on loopback
-        /// and without a token: otherwise every name is right.
+        /// Additional host names that are accepted in the Host header, such as a proxy's; `*` accepts all. The check applies only on
+        /// loopback without a token.
         public var allowedHosts: [String] = []
-        /// Names of this host.
+        /// This machine's own host names.
         public var hostNames: [String] = []
-        /// Origins of pages that may read everything in a browser; `*`: all.
+        /// Origins whose web pages may read; `*` allows all.
         public var allowedOrigins: [String] = []
-        /// Origins of pages that may run transactions as well; `*`: all.
+        /// Origins whose web pages may also run transactions; `*` allows all.
         public var writingOrigins: [String] = []
-        /// What `GET /v1/status` tells besides what the node knows, a sentence each; called at each request.
+        /// Health problems that `GET /v1/status` reports in addition to the node's. Called for each request.
         public var problems: @Sendable () -> [String] = { [] }
-        /// Makes the answer to `GET /v1/cluster`, or nil once the node is shut down. Without it that route and its page are off.
+        /// Builds the response of `GET /v1/cluster`, or returns nil after shutdown. If unset, that route and the cluster page are disabled.
         package var overview: (@Sendable () async -> ClusterAnswer?)?
 
         public init() {}
@@ -34,18 +34,18 @@ public final class HTTPServer: Sendable {
 
     private let server: WebServer
 
-    /// - Parameter loop: serves the connections; not the one that drives the node. Must outlive the server.
+    /// - Parameter loop: serves the connections. It must outlive the server and must not be the node's loop.
     package init(_ configuration: Configuration, backend: any ClientAccess, loop: EventLoop, logger: Logger) {
         let names = ServerNames(
             own: configuration.hostNames, allowed: configuration.allowedHosts, setting: "api.allowed_hosts",
             identity: configuration.identity)
         server = WebServer(
             limits: configuration.limits.web, handler: Self.makeHandler(configuration, backend: backend), identity: configuration.identity,
-            // No page of a stranger has the token.
+            // A token already defeats DNS rebinding, because a foreign page does not have it.
             names: configuration.bearerToken == nil && configuration.tokens == nil ? names : nil, loop: loop, logger: logger)
     }
 
-    /// What answers the requests, for whoever has connections of another kind.
+    /// The request handler alone, for callers that provide their own connections.
     package static func makeHandler(_ configuration: Configuration, backend: any ClientAccess) -> some WebHandler {
         APIHandler(
             backend: backend,
@@ -58,25 +58,25 @@ public final class HTTPServer: Sendable {
             problems: configuration.problems, overview: configuration.overview.map { SharedAnswer($0) })
     }
 
-    /// Makes a server for another socket of the same agent: what the clients of both may take and do at a time is bounded together.
+    /// Creates a server for another socket of the same agent. The two servers share their limits.
     ///
-    /// - Parameter identity: what clients are shown over TLS; nil: they speak plainly.
+    /// - Parameter identity: the TLS certificate. Nil for plain HTTP.
     public init(beside other: HTTPServer, identity: ServerIdentity?) { server = WebServer(beside: other.server, identity: identity) }
 
-    /// Listens, and serves until `shutdown`. Either this or `serve`, once.
+    /// Listens and serves until `shutdown`. Call either this or `serve`, once.
     ///
     /// - Parameter address: port 0 lets the system choose.
-    /// - Returns: the address with its port.
-    /// - Throws: when the address cannot be listened on.
+    /// - Returns: the bound address.
+    /// - Throws: if the address cannot be bound.
     public func start(on address: Address) throws(SystemError) -> Address { try server.start(on: address) }
 
     /// Serves a Unix socket until `shutdown`.
     ///
     /// - Parameters:
-    ///   - listener: listens already, and does not block; closed by the server.
-    ///   - path: for the log.
+    ///   - listener: a non-blocking listening socket, which the server closes.
+    ///   - path: used in log messages.
     public func serve(_ listener: CInt, at path: String) { server.serve(listener, at: path) }
 
-    /// Accepts nothing more and returns once every request has its answer, or when `grace` is over.
+    /// Stops accepting connections. Returns when every request has its response, or after `grace`.
     public func shutdown(grace: Duration) async { await server.shutdown(grace: grace) }
 }

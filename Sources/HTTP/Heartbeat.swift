@@ -1,11 +1,11 @@
 import PatinaWeb
 
-/// `?heartbeat=15`: a client wants an empty line whenever a stream was silent for so many seconds, and so can tell an agent that has
-/// nothing to say from one that hangs.
+/// The `?heartbeat=15` parameter. The agent sends an empty line whenever the stream has been idle for that many seconds, so the client can
+/// distinguish an idle agent from a hung one.
 struct Heartbeat: Sendable {
     static let longestSeconds: UInt64 = 60
 
-    /// Nil where nobody asked.
+    /// Nil if the client did not ask for heartbeats.
     private let seconds: UInt64?
 
     init() { seconds = nil }
@@ -21,7 +21,7 @@ struct Heartbeat: Sendable {
         seconds = number
     }
 
-    /// Begins a stream of lines. Its head says that there will be heartbeats: former builds pass the parameter over.
+    /// Starts a stream of JSON lines. A response header confirms the heartbeats, because older releases ignore the parameter.
     func begin(_ exchange: Exchange, fields: [HeaderField] = []) {
         var sign = SignOfLife.ofLines
         var fields = fields + [.unbuffered]

@@ -1,9 +1,9 @@
 import PatinaProtocol
 import PatinaWeb
 
-/// The description of the API for programs: `GET /v1/openapi.json`, in OpenAPI 3.1. The page at `/`, test tools and generators read it.
+/// Builds the OpenAPI 3.1 description at `GET /v1/openapi.json`, which the start page, test tools and code generators read.
 ///
-/// Schemas are the members of a JSON object, without its braces. Texts are ours, and have nothing that JSON would have to escape.
+/// Each schema string holds the members of a JSON object without the braces. The texts are not escaped, so they must need no JSON escaping.
 enum OpenAPI {
     struct Parameter: Sendable {
         enum Place: String { case query, header, path }
@@ -29,7 +29,7 @@ enum OpenAPI {
         }
     }
 
-    /// JSON, which a request must have.
+    /// A required JSON request body.
     struct Body: Sendable {
         let schema: String
         let example: String
@@ -39,7 +39,7 @@ enum OpenAPI {
         }
     }
 
-    /// By its name among the components.
+    /// A response, by its name under `components`.
     enum Answer: String {
         case transaction = "Transaction"
         case lines = "Lines"
@@ -52,7 +52,7 @@ enum OpenAPI {
         case later = "Later"
     }
 
-    /// By status. Every operation may refuse besides.
+    /// Responses by status. Every operation also has a 4XX response.
     typealias Responses = KeyValuePairs<String, Answer>
 
     static func document(of routes: [Route]) -> [UInt8] {

@@ -2,9 +2,9 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaWeb
 
-/// The parameters behind the question mark of a request. Unknown ones are ignored, the first of several counts.
+/// Parses and validates a request's query parameters. Unknown parameters are ignored, and the first of repeated ones wins.
 struct RequestQuery: Sendable {
-    /// A parameter that cannot be understood.
+    /// An invalid parameter value.
     struct Malformed: Error, Hashable, Sendable, CustomStringConvertible {
         let name: String
         let value: String
@@ -15,10 +15,10 @@ struct RequestQuery: Sendable {
 
     private let pairs: QueryPairs
 
-    /// - Parameter text: what stands behind the question mark, if there is one.
+    /// - Parameter text: the query string without the question mark, if there is one.
     init(_ text: String?) { pairs = QueryPairs(text) }
 
-    /// Seconds, whole or with a fraction. Zero, which means "without a limit", is nil inside the outer optional.
+    /// The `timeout` parameter in seconds. The outer optional is nil if it is absent; the inner one is nil for 0, which means no limit.
     func timeout() throws(Malformed) -> Duration?? {
         guard let text = value("timeout") else { return nil }
         let expected = "a number of seconds from 0 to 1000000000"
@@ -28,7 +28,7 @@ struct RequestQuery: Sendable {
         return .some(seconds == 0 ? nil : .nanoseconds(Int64(seconds * 1e9)))
     }
 
-    /// Seconds, whole or with a fraction.
+    /// A number of seconds, which may have a fraction.
     func seconds(_ name: String, upTo limit: Duration) throws(Malformed) -> Duration? {
         guard let text = value(name) else { return nil }
         let most = Double(limit.nanoseconds) / 1e9

@@ -3,19 +3,19 @@ import PatinaProtocol
 import PatinaWeb
 
 extension HeaderField {
-    /// Has nginx pass on what comes when it comes, in place of gathering it.
+    /// Tells nginx to forward a stream without buffering it.
     static let unbuffered = HeaderField("x-accel-buffering", "no")
 }
 
 extension SignOfLife {
-    /// In a stream of lines: a blank, which JSON allows before a value. Clients take an empty line for broken JSON, and some read lines
-    /// of no more than 4 KiB, blanks included.
+    /// For JSON lines: a space, which JSON allows before a value. Clients treat an empty line as invalid JSON, and some accept lines of at
+    /// most 4 KiB including spaces.
     static let ofLines = SignOfLife([0x20], limit: 256)
-    /// Among Server-Sent Events: a comment.
+    /// For Server-Sent Events: a comment line.
     static let ofEvents = SignOfLife(Array(":\n".utf8))
 }
 
-/// The forms that answers have.
+/// The response formats of the API.
 extension Response {
     /// An error without a body.
     static func empty(_ status: Int) -> Response { Response(status: status).withErrorCode() }
@@ -37,13 +37,14 @@ extension Response {
     static let unauthorized = Response(status: 401, fields: [HeaderField("www-authenticate", "Bearer")]).withErrorCode()
     static let overloaded = Response.text(503, "max concurrency limit reached")
 
-    /// - Parameter status: 405, or 204 for whoever asks which methods there are.
+    /// - Parameter status: 405, or 204 for an OPTIONS request.
     static func allowing(_ methods: String, status: Int = 405) -> Response {
         let response = Response(status: status, fields: [HeaderField("allow", methods)])
         return status == 405 ? response.withErrorCode() : response
     }
 
-    /// For a browser's `EventSource`, which gives up for good at any status but 200: an end without an event, after which it comes back.
+    /// A temporary error for a browser's `EventSource`, which stops for good on any status except 200. It reconnects after this empty
+    /// stream.
     static func comeBack(_ reason: String, code: ErrorCode) -> Response {
         let comment = String(reason.map { $0.isNewline ? " " : $0 })
         return Response(
@@ -53,7 +54,7 @@ extension Response {
     }
 
     static func tooLarge(limit: Int, key: String) -> Response {
-        .text(413, "the request body is larger than the limit of \(limit) bytes (\(key)); send it in parts")
+        .text(413, "the request body is larger than the limit of \(limit) bytes (\(key)); split the request")
     }
 }
 

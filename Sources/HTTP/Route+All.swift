@@ -1,8 +1,8 @@
 import PatinaWeb
 
-/// Every route of the API. See `Route`.
+/// The routes of the API.
 extension Route {
-    /// They are looked for in this order, so the busy ones come first; those of one lane stand together.
+    /// In matching order, so the busiest routes come first. Routes of one lane are adjacent.
     static let all = [transactions, queries, subscriptions, subscription, updates, changes, tableStats, health, ready, status, cluster]
 
     static let pages = [
@@ -18,11 +18,11 @@ extension Route {
             parameters: [
                 .timeout, .blobs, .inlineCodes,
                 .init(
-                    "wait", "Answer when so many other nodes have it: N, all, region:N or region:all",
+                    "wait", "Respond when this many other nodes have the transaction: N, all, region:N or region:all",
                     #""type": "string", "pattern": "^(region:)?([0-9]{1,4}|all)$""#),
-                .init("wait_timeout", "Seconds after which the answer comes anyway", #""type": "number", "minimum": 0, "maximum": 3600"#),
+                .init("wait_timeout", "Seconds after which the agent responds without enough confirmations", #""type": "number", "minimum": 0, "maximum": 3600"#),
                 .init(
-                    "idempotency-key", in: .header, "Sent again under the same key, the transaction is run once only",
+                    "idempotency-key", in: .header, "A transaction that is sent again with the same key runs only once",
                     #""type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$""#),
             ],
             body: .init(
@@ -38,7 +38,7 @@ extension Route {
             parameters: [
                 .timeout, .blobs, .inlineCodes,
                 .init(
-                    "after", "Wait until this node has a transaction: actor_id:version, several with commas",
+                    "after", "Wait until this node has these transactions: a comma-separated list of actor_id:version",
                     #""type": "string", "pattern": "^[0-9a-f]{32}:[0-9]{1,9}$""#),
             ], body: .select, responses: stream
         ) { try $0.answerQuery($1) })
@@ -46,23 +46,23 @@ extension Route {
     private static let subscriptions = Route(
         "/v1/subscriptions", .reads, lane: .subscriptions, needs: .follow,
         get: Operation(
-            "The same as Server-Sent Events, for browsers",
+            "Subscribe to a query as Server-Sent Events, for browsers",
             parameters: [
                 .init("query", required: true, "A SELECT", #""type": "string""#),
                 .init("params", "A JSON array or object", #""type": "string""#),
             ], responses: stream
         ) { try $0.answerBrowser($1) },
         post: Operation(
-            "Follow a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select,
+            "Subscribe to a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select,
             responses: stream
         ) { try $0.answerNewSubscription($1) })
 
     private static let subscription = Route(
         "/v1/subscriptions/{id}", .reads, lane: .subscriptions, needs: .follow,
         get: Operation(
-            "Go on with a subscription; 404: it is gone, subscribe anew",
+            "Resume a subscription; after a 404, subscribe again",
             parameters: [
-                .init("id", in: .path, "What the header corro-query-id said", #""type": "string", "format": "uuid""#), .from, .skipRows,
+                .init("id", in: .path, "The value of the corro-query-id response header", #""type": "string", "format": "uuid""#), .from, .skipRows,
                 .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.answerKnownSubscription($1) })
@@ -70,7 +70,7 @@ extension Route {
     private static let updates = Route(
         "/v1/updates/{table}", .reads, lane: .feeds, needs: .follow,
         post: Operation(
-            "Hear which rows of a table change",
+            "Stream the primary keys of a table's changed rows",
             parameters: [.init("table", in: .path, nil, #""type": "string", "minLength": 1"#), .heartbeat, .inlineCodes],
             responses: stream
         ) { try $0.answerUpdates($1) })
@@ -78,10 +78,10 @@ extension Route {
     private static let changes = Route(
         "/v1/changes", .reads, lane: .feeds, needs: .follow,
         get: Operation(
-            "Every change of every row, with its values before and after",
+            "Stream every row change, with old and new values",
             parameters: [
-                .init("after", "The id behind which to go on", count),
-                .init("tables", "Names with commas; all without it", #""type": "string""#), .heartbeat, .inlineCodes,
+                .init("after", "Resume after this change id", count),
+                .init("tables", "A comma-separated list of tables; all tables by default", #""type": "string""#), .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.answerChanges($1) })
 
@@ -107,13 +107,13 @@ extension Route {
     private static let health = Route(
         "/v1/health", .harmless, lane: .status, needs: .anyToken,
         get: Operation(
-            "How the node is; 503, or failure_status, beyond a bound that is given",
+            "Check the node's health; 503, or failure_status, if a given threshold is exceeded",
             parameters: [
-                .init("gaps", "Versions that are known of and not here, at most", #""type": "integer", "format": "int64""#),
-                .init("p99_lag", "Seconds that changes took to get here, at most", #""type": "number""#),
-                .init("queue_size", "p99_lag counts only when more changes wait than these", count),
-                .init("max_queue", "Changes that wait for the database, at most", count),
-                .init("failure_status", "Instead of 503", #""type": "integer", "minimum": 400, "maximum": 599"#),
+                .init("gaps", "Maximum number of known versions that this node lacks", #""type": "integer", "format": "int64""#),
+                .init("p99_lag", "Maximum replication lag in seconds, at the 99th percentile", #""type": "number""#),
+                .init("queue_size", "Apply p99_lag only when more than this many changes are queued", count),
+                .init("max_queue", "Maximum number of changes queued for the database", count),
+                .init("failure_status", "The status to return instead of 503", #""type": "integer", "minimum": 400, "maximum": 599"#),
             ], responses: ["200": .health, "5XX": .health]
         ) { api, call in
             call.answer { [query = call.query] in
@@ -123,13 +123,13 @@ extension Route {
 
     private static let ready = Route(
         "/v1/ready", .harmless, lane: .status, needs: .anyToken,
-        get: Operation("Whether the node has caught up since its start", responses: ["200": .ready, "503": .ready]) { api, call in
+        get: Operation("Check whether the node has caught up since it started", responses: ["200": .ready, "503": .ready]) { api, call in
             call.answer { await api.readyReply() }
         })
 
     private static let status = Route(
         "/v1/status", .harmless, lane: .status,
-        get: Operation("How the node is, and what an operator should look at", responses: ["200": .health, "503": .later]) { api, call in
+        get: Operation("Get the node's statistics and health problems", responses: ["200": .health, "503": .later]) { api, call in
             call.answer { await api.statusReply() }
         })
 
@@ -139,16 +139,16 @@ extension Route {
 
 extension OpenAPI.Parameter {
     fileprivate static let timeout = Self(
-        "timeout", "Seconds that a statement may take; 0: as long as it needs", #""type": "number", "minimum": 0, "maximum": 1000000000"#)
+        "timeout", "Time limit for each statement, in seconds; 0 means no limit", #""type": "number", "minimum": 0, "maximum": 1000000000"#)
     fileprivate static let from = Self(
-        "from", "The last change that was seen: what follows it comes, and no rows", #""type": "integer", "format": "int64", "minimum": 0"#)
-    fileprivate static let blobs = Self("blobs", "Blobs of rows come as base64, in an object", #""type": "string", "enum": ["base64"]"#)
+        "from", "Resume after this change id, without sending the rows", #""type": "integer", "format": "int64", "minimum": 0"#)
+    fileprivate static let blobs = Self("blobs", "Return blobs as base64, wrapped in an object", #""type": "string", "enum": ["base64"]"#)
     fileprivate static let heartbeat = Self(
-        "heartbeat", "Seconds of silence after which an empty line comes", #""type": "integer", "minimum": 1, "maximum": 60"#)
+        "heartbeat", "Send an empty line after this many idle seconds", #""type": "integer", "minimum": 1, "maximum": 60"#)
     fileprivate static let inlineCodes = Self(
         "\(ErrorHeader.optIn)", in: .header, "Add a code field beside each error field in streams and statement results",
         #""type": "string", "enum": ["true"]"#)
-    fileprivate static let skipRows = Self("skip_rows", "No rows, changes alone", #""type": "boolean""#)
+    fileprivate static let skipRows = Self("skip_rows", "Send only changes, without the initial rows", #""type": "boolean""#)
 }
 
 extension OpenAPI.Body {

@@ -1,17 +1,17 @@
 import PatinaAccess
 import PatinaWeb
 
-/// A path of the API, declared once: who may ask it and how, what answers, `/v1/openapi.json` and the table in `docs/reference/http-api.md`
-/// follow from here. A new route is one entry in `Route.all`.
+/// Declares one path of the API: its permissions, methods and handlers. `/v1/openapi.json` and the table in `docs/reference/http-api.md`
+/// are generated from these declarations. To add a route, add an entry to `Route.all`.
 final class Route: Sendable {
-    /// What a request does, which decides about pages of other origins.
+    /// What a request does. The CORS policy depends on it.
     enum Nature {
-        /// It begins nothing and asks no table: whoever cannot be told from a monitor may have it.
+        /// It starts nothing and reads no table, so any client that looks like a monitor may call it.
         case harmless
         case reads, writes
     }
 
-    /// Routes of one lane share a number of requests that are worked on at once.
+    /// A group of routes that share one concurrency limit.
     enum Lane: Int, CaseIterable {
         case transactions, queries, subscriptions, feeds, counts, status, cluster
 
@@ -23,14 +23,14 @@ final class Route: Sendable {
         }
     }
 
-    /// What one method does at the path.
+    /// One HTTP method of a route.
     final class Operation: Sendable {
         let summary: String
         let parameters: [OpenAPI.Parameter]
-        /// Nil: none is read.
+        /// Nil if the operation reads no body.
         let body: OpenAPI.Body?
         let responses: OpenAPI.Responses
-        /// Must not wait. What it throws is wrong with the request.
+        /// Must not block. A thrown error means that the request is malformed.
         let answer: @Sendable (APIHandler, Call) throws -> Void
 
         init(
@@ -45,22 +45,22 @@ final class Route: Sendable {
         }
     }
 
-    /// A whole request that was let in.
+    /// A complete, authorized request.
     struct Call {
         let request: Request
         let query: RequestQuery
         var exchange: Exchange
-        /// That of the route's lane.
+        /// The concurrency limit of the route's lane.
         let limit: ConcurrencyLimit
-        /// Of a large body; to be kept until it is answered.
+        /// Set for a large body. Hold it until the response is sent.
         let turn: Turns.Turn?
         /// Nil: its sender may do everything. Else tables are to be asked through `APIHandler.sql(for:)`.
         var bearer: TokenBearer?
 
-        /// The last part of the path, for routes that have a name there.
+        /// The last path segment, for routes with a path parameter.
         var name: String { QueryPairs.decoded(request.head.path.split(separator: "/").last ?? "") }
 
-        /// Answers with what `body` finds out, in a task that ends with its client.
+        /// Runs `body` in a task and sends its result. The task is cancelled if the client disconnects.
         func answer(_ body: @escaping @Sendable () async -> Response) {
             guard limit.enter() else { return exchange.respond(.overloaded) }
             let task = Task { [limit, exchange] in
@@ -72,17 +72,17 @@ final class Route: Sendable {
         }
     }
 
-    /// Its last part may stand for any name: `/v1/updates/{table}`.
+    /// The last segment may be a parameter: `/v1/updates/{table}`.
     let path: StaticString
     let nature: Nature
     let lane: Lane
-    /// Of a named token. A route that does not say is for those that administer.
+    /// The right that a named token needs. The default is `administer`.
     let need: RouteNeed
     let get: Operation?
     let post: Operation?
-    /// What says the same to everybody, and so needs no token.
+    /// A static response, which needs no token.
     let page: Response?
-    /// What stands before the name; nil without one.
+    /// The path up to its parameter. Nil if it has none.
     private let prefix: String?
 
     init(
@@ -100,7 +100,7 @@ final class Route: Sendable {
         prefix = text.firstIndex(of: "{").map { String(text[..<$0]) }
     }
 
-    /// Nil when the path is none.
+    /// Nil for an unknown path.
     static func of(_ head: RequestHead) -> Route? { all.first { $0.matches(head) } ?? pages.first { $0.matches(head) } }
 
     func matches(_ head: RequestHead) -> Bool {
@@ -111,7 +111,7 @@ final class Route: Sendable {
         return !name.isEmpty && !name.contains("/")
     }
 
-    /// HEAD is wherever GET is (RFC 9110, section 9.1).
+    /// HEAD is allowed wherever GET is (RFC 9110, section 9.1).
     func operation(_ method: RequestHead.Method) -> Operation? {
         switch method {
         case .get, .head: get
@@ -120,27 +120,27 @@ final class Route: Sendable {
         }
     }
 
-    /// By the names of their methods, in lower case.
+    /// With method names in lower case.
     var operations: [(method: String, operation: Operation)] {
         [("post", post), ("get", get)].compactMap { method, operation in operation.map { (method, $0) } }
     }
 
-    /// As the field `allow` has them. OPTIONS is everywhere: with it load balancers find out who is there.
+    /// The value of the `allow` header. Every route allows OPTIONS, which load balancers use for health checks.
     var methods: String { (get != nil || page != nil ? "GET, HEAD, " : "") + "OPTIONS" + (post != nil ? ", POST" : "") }
 
-    /// Those of the server as a whole.
+    /// The methods of the whole server.
     static let allMethods = "GET, HEAD, OPTIONS, POST"
 }
 
 extension Route {
-    /// The table of `docs/reference/http-api.md`.
+    /// The route table in `docs/reference/http-api.md`.
     static var table: String {
-        var lines = ["| route | in the query | at once | what it does |", "|---|---|---|---|"]
+        var lines = ["| route | query parameters | concurrency limit | description |", "|---|---|---|---|"]
         var lane: Lane?
         for route in all {
             for (method, operation) in route.operations {
                 let names = operation.parameters.filter { $0.place == .query }.map { "`\($0.name)`" }.joined(separator: ", ")
-                let width = route.lane == lane ? "with the former" : "\(route.lane.width(HTTPLimits()))"
+                let width = route.lane == lane ? "shared with the above" : "\(route.lane.width(HTTPLimits()))"
                 lines.append("| `\(method.uppercased()) \(route.path)` | \(names) | \(width) | \(operation.summary) |")
                 lane = route.lane
             }

@@ -2,14 +2,14 @@ import PatinaAccess
 import PatinaStore
 import PatinaWeb
 
-/// What a route demands of a named token before anything is looked at. Which tables a request touches is judged by the node.
+/// The right that a named token needs to call a route at all. The node checks the individual tables later.
 enum RouteNeed: String {
     case anyToken = "any token"
     case read, write, follow, administer
 
-    /// Nil when it may ask.
+    /// Nil if the token has the right.
     func refusal(of rights: Rights) -> Response? {
-        // Who administers may use the node's own tables.
+        // An administrator may always use the node's internal tables.
         guard !rights.administers else { return nil }
         let isLacking =
             switch self {
@@ -22,7 +22,7 @@ enum RouteNeed: String {
         return isLacking ? .error(403, "the token \(rights.name) lacks the right \(rawValue), which this route needs") : nil
     }
 
-    /// The same for tables that a request names outside of SQL. Whether they exist makes no difference.
+    /// The same check for tables that a request names outside SQL. The result does not reveal whether they exist.
     func refusal(of rights: Rights, tables: [String]) -> Response? {
         guard !(self == .follow ? rights.followsEverything : rights.readsEverything) else { return nil }
         let lacking = tables.first { !(self == .follow ? rights.mayFollow($0) : rights.mayRead($0)) }

@@ -3,9 +3,9 @@ import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
-/// Writes the rows of a query as lines of JSON, on the thread that reads them, and sends them to the client.
+/// Writes the result of a query as JSON lines and sends it from the reader thread.
 ///
-/// What fits one batch is a whole answer. More is a stream, which goes as fast as the client takes it.
+/// A result that fits in one batch is sent as a complete response. A larger one is streamed at the client's pace.
 ///
 /// ```json
 /// {"columns":["a","b"]}
@@ -13,7 +13,7 @@ import PatinaWeb
 /// {"eoq":{"time":0.001}}
 /// ```
 ///
-/// Unchecked because the calls of a `RowSink` come one after the other.
+/// Unchecked because the calls to a `RowSink` are serialized.
 final class RowAnswer: RowSink, @unchecked Sendable {
     private static let contentType: StaticString = "application/x-ndjson"
 
@@ -27,7 +27,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
     private var isOpen = false
     @exclusivity(unchecked) private var isStream = false
 
-    /// - Parameter limit: where the query has a place, which it gives back once it is known to be good: a long answer does not keep one.
+    /// - Parameter limit: the query holds a slot here until it is prepared. A long response does not keep the slot.
     init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm, inlineCodes: Bool = false) {
         self.inlineCodes = inlineCodes
         self.exchange = exchange
@@ -53,8 +53,8 @@ final class RowAnswer: RowSink, @unchecked Sendable {
         return lines.count >= (isStream ? laterBytes : batchBytes)
     }
 
-    /// Of the pieces behind the first: half as many calls of the system, and wakings of the client. A little less than twice the first, so
-    /// that with their last row they fit the memory that the first has made the writer take.
+    /// The size of chunks after the first. Doubling it halves the system calls and client wake-ups. It is slightly less than double, so
+    /// that a chunk and its last row fit the buffer that the first chunk allocated.
     private var laterBytes: Int { 2 * batchBytes - batchBytes / 64 }
 
     func flush(resume: @escaping @Sendable () -> Void) -> RowSinkState {
@@ -67,7 +67,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
             limit.leave()
             return exchange.respond(refusal(error ?? .interrupted))
         }
-        // Nothing was sent yet, so the status can still say that another try may help.
+        // Nothing has been sent yet, so the status can still tell the client to retry.
         if !isStream, let error, error.isOverload { return exchange.respond(refusal(error)) }
         lines.line { line in
             if let error {
@@ -93,7 +93,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
         exchange.begin(status: 200, contentType: Self.contentType, fields: [.unbuffered], signOfLife: .ofLines)
     }
 
-    /// The statement did not get as far as its first row.
+    /// The response for a statement that failed before its first row.
     private func refusal(_ error: StoreError) -> Response {
         let status =
             switch error {
@@ -108,7 +108,7 @@ final class RowAnswer: RowSink, @unchecked Sendable {
 }
 
 extension Exchange {
-    /// Sends a piece of a stream, and says whether the next may follow at once or after `resume`.
+    /// Sends a chunk of a stream. The result says whether the next chunk may follow at once or only after `resume`.
     func write(_ bytes: [UInt8], resume: @escaping @Sendable () -> Void) -> RowSinkState {
         switch write(bytes, whenWanted: { _ in resume() }) {
         case .wanted: .ready

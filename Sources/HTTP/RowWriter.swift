@@ -1,13 +1,13 @@
 import PatinaJSON
 import PatinaStore
 
-/// Writes rows as lines of JSON, `{"row":[7,[1,"x"]]}`, into memory of its own. A long answer spends much of its time here: digits and text
-/// are written a word at a time, through a pointer that stays in a register.
+/// Encodes rows as JSON lines, `{"row":[7,[1,"x"]]}`, into its own buffer. Large responses spend much of their time here, so digits and
+/// text are written a machine word at a time, through a pointer that stays in a register.
 struct RowWriter: ~Copyable {
-    /// Points nowhere until something is written: the thread that writes takes the memory, which costs no lock to give back.
+    /// Dangling until the first write. The writing thread allocates the buffer, so it can also free it without a lock.
     private var memory = UnsafeMutableRawPointer(bitPattern: 8).unsafelyUnwrapped
     private var capacity = 0
-    /// Bytes that were written and not taken.
+    /// The number of bytes written since the last `take`.
     private(set) var count = 0
     var blobs = BlobForm.numbers
 
@@ -15,13 +15,13 @@ struct RowWriter: ~Copyable {
 
     deinit { if capacity > 0 { memory.deallocate() } }
 
-    /// What was written, which is forgotten here.
+    /// Returns the written bytes and empties the buffer.
     mutating func take() -> [UInt8] {
         defer { count = 0 }
         return Array(UnsafeRawBufferPointer(start: memory, count: count))
     }
 
-    /// A line that is no row.
+    /// Writes a line that is not a row.
     mutating func line(_ body: (inout JSONWriter) -> Void) { write(body) }
 
     mutating func append(row: UnsafeBufferPointer<Cell>, number: Int64) {
@@ -49,10 +49,10 @@ struct RowWriter: ~Copyable {
         count = written(output)
     }
 
-    /// Room for a number, the punctuation before and behind it, and what a store of a word writes beyond its digits.
+    /// Enough space for a number, its punctuation and the bytes that a word-sized store writes past its digits.
     private static var spare: Int { 48 }
 
-    /// What is rare, or slow by itself.
+    /// The slow path, for rare or inherently slow values.
     @inline(never)
     private mutating func write(_ cell: Cell, behind before: Output) -> Output {
         count = written(before)
@@ -78,7 +78,7 @@ struct RowWriter: ~Copyable {
 
     // MARK: Room
 
-    /// Behind what was written, with room for so many bytes at least.
+    /// The write position, with at least `bytes` of free capacity.
     @inline(__always)
     private mutating func output(_ bytes: Int) -> Output {
         if capacity &- count < bytes { grow(by: bytes) }
@@ -106,7 +106,7 @@ struct RowWriter: ~Copyable {
     }
 }
 
-/// Writes within room that was made.
+/// A write cursor into capacity that was already reserved.
 private struct Output {
     var place: UnsafeMutableRawPointer
     let end: UnsafeMutableRawPointer
@@ -118,10 +118,10 @@ private struct Output {
     mutating func put(_ text: StaticString) {
         place.copyMemory(from: text.utf8Start, byteCount: text.utf8CodeUnitCount)
         place += text.utf8CodeUnitCount
-        assert(place <= end, "room was made")
+        assert(place <= end, "the capacity was reserved")
     }
 
-    /// Takes 20 bytes at most, and may overwrite the 7 behind those that it takes.
+    /// Writes at most 20 bytes, and may overwrite the 7 bytes after them.
     @inline(__always)
     mutating func put(_ number: Int64) {
         if number < 0 { put("-") }
@@ -137,7 +137,7 @@ private struct Output {
         put(digits: Self.digits(magnitude % Self.eightDigits), count: 8)
     }
 
-    /// A number of eight digits at most, without zeros before it.
+    /// Writes a number of up to eight digits without leading zeros.
     @inline(__always)
     private mutating func put(leading number: UInt64) {
         let digits = Self.digits(number)
@@ -148,13 +148,13 @@ private struct Output {
 
     @inline(__always)
     private mutating func put(digits: UInt64, count: Int) {
-        assert(place + 8 <= end, "room was made")
+        assert(place + 8 <= end, "the capacity was reserved")
         place.storeBytes(of: (digits | Self.ones &* 0x30).littleEndian, as: UInt64.self)
         place += count
     }
 
-    /// The eight digits of a number, the first one in the lowest byte. It is cut into halves, these into halves, and these again, all
-    /// parts at once: below 10,000 a division by 100 is `* 10,486 >> 20`, and below 100 one by 10 is `* 103 >> 10`.
+    /// The eight decimal digits of a number, with the first in the lowest byte. The number is halved three times, all parts in parallel.
+    /// Below 10,000, division by 100 is `* 10,486 >> 20`; below 100, division by 10 is `* 103 >> 10`.
     @inline(__always)
     private static func digits(_ number: UInt64) -> UInt64 {
         let fours = number / 10_000 | (number % 10_000) << 32
@@ -164,12 +164,12 @@ private struct Output {
         return tens | (twos &- tens &* 10) << 8
     }
 
-    /// Writes a text in quotes if it is written as it is: ASCII without quotes, backslashes and control characters. It is looked at
-    /// while it is copied; false when that was in vain.
+    /// Writes a quoted string if it needs no escaping: ASCII without quotes, backslashes or control characters. The check runs during the
+    /// copy. Returns false if the string needs the slow path.
     @inline(__always)
     mutating func put(ifPlain text: UnsafeRawBufferPointer) -> Bool {
         let (count, target) = (text.count, place + 1)
-        assert(target + count < end, "room was made")
+        assert(target + count < end, "the capacity was reserved")
         var found: UInt64 = 0
         if let source = text.baseAddress {
             @inline(__always)
@@ -178,7 +178,7 @@ private struct Output {
                 target.storeBytes(of: word, toByteOffset: offset, as: Word.self)
                 return UInt64(truncatingIfNeeded: word)
             }
-            // The last word overlaps the one before it, so that nothing is read beyond the text.
+            // The last word overlaps the previous one, so nothing is read past the end of the string.
             if count >= 8 {
                 var offset = 0
                 while offset < count &- 8 {
@@ -200,7 +200,7 @@ private struct Output {
         return true
     }
 
-    /// The highest bit of some byte is set when one is not ASCII, is below a blank, or is a quote or a backslash.
+    /// Sets the high bit of some byte if any byte is non-ASCII, a control character, a quote or a backslash.
     @inline(__always)
     private static func special(_ word: UInt64) -> UInt64 {
         let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))

@@ -1,4 +1,4 @@
-/// What a browser sees at `/`: the routes, and a field to run a query in. It holds no data; what it shows it asks for like any client.
+/// The page at `/`, with the list of routes and a query field. It is static and calls the API like any other client.
 enum StartPage {
     static let html = Array(text.utf8)
 

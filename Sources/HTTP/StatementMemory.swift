@@ -1,22 +1,22 @@
 import PatinaStore
 import Synchronization
 
-/// Bounds what the statements of large bodies take beyond the bodies' own bytes, over all clients of a server. A statement of a few letters
-/// costs many times as much once it is read, and so does what is said of its result.
+/// Limits the memory that decoded statements take beyond their request bodies, across all clients of a server. A very short statement and
+/// its result take many times the size of its text.
 final class StatementMemory: Sendable {
-    /// Bytes of one statement without its text and parameters, its result and its place in the answer included.
+    /// The memory of one statement, including its result and its part of the response but excluding its text and parameters.
     static let statementBytes = 80
 
     private let limit: Int
     private let used = Atomic<Int>(0)
 
-    /// - Parameter limit: bytes.
+    /// - Parameter limit: in bytes.
     init(limit: Int) { self.limit = limit }
 
-    /// Statements that a body of so many bytes may have when nothing else is there.
+    /// The maximum number of statements in a body of this size, if no other request uses the budget.
     func statements(in bodyBytes: Int) -> Int { (bodyBytes + limit) / Self.statementBytes }
 
-    /// Nil when there is no room now.
+    /// Nil if the budget is exhausted.
     func take(_ statements: Int, of bodyBytes: Int) -> Share? {
         let bytes = max(0, statements * Self.statementBytes - bodyBytes)
         guard used.add(bytes, ordering: .relaxed).newValue <= limit else {
@@ -26,7 +26,7 @@ final class StatementMemory: Sendable {
         return Share(memory: self, bytes: bytes)
     }
 
-    /// Given back with the last reference at the latest.
+    /// A reservation, which is released at the latest on deinit.
     final class Share: Sendable {
         private let memory: StatementMemory
         private let bytes: Atomic<Int>

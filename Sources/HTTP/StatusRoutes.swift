@@ -34,7 +34,7 @@ extension APIHandler {
         let lag = try query.number("p99_lag")
         let maximumQueue = try query.unsigned("max_queue")
         let lagQueue = try query.unsigned("queue_size")
-        // What is no status is as none, as with Corrosion.
+        // As in Corrosion, an invalid status is ignored.
         let status = Int(try query.unsigned("failure_status", upTo: 65_535) ?? 503)
         let failure = (200...599).contains(status) ? status : 503
         guard let status = await backend.snapshot() else { return .error(failure, "the node is shutting down", code: .unavailable) }
@@ -49,14 +49,14 @@ extension APIHandler {
         return isHealthy ? .json(200, body) : .json(failure, body).withErrorCode(.unavailable)
     }
 
-    /// True once the node has caught up with what its peers knew when it started: for whoever sends it traffic.
+    /// The readiness check for load balancers: true once the node has caught up with what its peers knew when it started.
     func readyReply() async -> Response {
         let isReady = await backend.hasCaughtUp()
         let body = JSONValue.members(("ready", .boolean(isReady))).json()
         return isReady ? .json(200, body) : .json(503, body).withErrorCode(.unavailable)
     }
 
-    /// How the node is, in numbers and in sentences. Always 200: whoever wants a verdict asks for the health.
+    /// The node's statistics and health problems. The status is always 200; `/v1/health` gives a pass or fail.
     func statusReply() async -> Response {
         guard let status = await backend.snapshot() else { return .error(503, "the node is shutting down", code: .unavailable) }
         var members = [JSONValue.Member("actor", .string("\(status.actor)"))] + StatusMetric.members(StatusMetric.status, of: status)
@@ -89,7 +89,7 @@ extension APIHandler {
         return count
     }
 
-    /// Whatever the rights: to be asked only of names that the caller may know.
+    /// Ignores the caller's rights, so pass only names that the caller may know.
     func hasTable(_ name: String) async throws(StoreError) -> Bool {
         let question = Statement("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?1", .positional([.text(name)]))
         return try await first(question, at: unrestrictedSQL) != nil

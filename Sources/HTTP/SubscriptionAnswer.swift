@@ -4,7 +4,7 @@ import PatinaProtocol
 import PatinaStore
 import PatinaWeb
 
-/// Writes what a client of a subscription gets: lines of JSON, or the same lines as Server-Sent Events for browsers.
+/// Writes a subscription's stream as JSON lines, or as Server-Sent Events for browsers.
 ///
 /// ```json
 /// {"columns":["name"]}
@@ -13,7 +13,7 @@ import PatinaWeb
 /// {"change":["insert",2,["y"],1]}
 /// ```
 ///
-/// Unchecked because the calls of a `SubscriptionSink` come one after the other.
+/// Unchecked because the calls to a `SubscriptionSink` are serialized.
 final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     private let exchange: Exchange
     private let form: OnceEncoded.Form
@@ -23,13 +23,13 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     private let heartbeat: Heartbeat
     private let inlineCodes: Bool
     private var id: SubscriptionID?
-    /// Rows that are not sent yet.
+    /// Rows that have not been sent yet.
     private var waiting = JSONWriter()
 
     /// - Parameters:
-    ///   - batchBytes: rows are sent in pieces of about this size.
-    ///   - place: of the request, until it is known to be good.
-    ///   - comesBack: a browser asks, which would take a refusal that is only for now for one that is for good.
+    ///   - batchBytes: the approximate size of each chunk of rows.
+    ///   - slot: held until the subscription is accepted or refused.
+    ///   - isEventSource: the client is a browser's `EventSource`, which would treat a temporary error status as permanent.
     init(
         to exchange: Exchange, as form: OnceEncoded.Form, batchBytes: Int, place: ConcurrencyLimit.Place, comesBack: Bool = false,
         heartbeat: Heartbeat = Heartbeat(), inlineCodes: Bool = false
@@ -58,7 +58,7 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
                 status: 200, contentType: "text/event-stream", fields: own + [.unbuffered, HeaderField("cache-control", "no-store")],
                 signOfLife: .ofEvents)
         }
-        // A client that goes on where it was may have to wait long for the first line, but not for the answer's head.
+        // Flushes the headers, because a resuming client may wait a long time for its first line.
         _ = exchange.write([]) { _ in }
     }
 
@@ -103,10 +103,10 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
 
     func end(_ reason: SubscriptionEnd) {
         switch reason {
-        // Broken off, so that clients know that more would have come.
+        // Aborting tells the client that the stream is incomplete.
         case .interrupted: exchange.abort()
         case .failed(let reason, let code):
-            // A browser forgets the last change with this, and begins anew when it comes back.
+            // An empty id makes the browser forget its position, so it starts over when it reconnects.
             if form == .serverSentEvents { waiting.raw("id:\n") }
             line(nil) { $0.error(reason, code: inlineCodes ? code : nil) }
             _ = exchange.write(waiting.take()) { _ in }
@@ -134,7 +134,7 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
         return waiting.take()
     }
 
-    /// - Parameter change: the last one that a client has seen with this line.
+    /// - Parameter change: the client's position after this line.
     private func line(_ change: UInt64?, _ body: (inout JSONWriter) -> Void) {
         switch form {
         case .lines:
@@ -153,9 +153,9 @@ final class SubscriptionAnswer: SubscriptionSink, @unchecked Sendable {
     }
 }
 
-/// Writes which rows of a table change: `{"notify":["update",[1]]}`.
+/// Writes the response of `/v1/updates/{table}`: the keys of changed rows, as in `{"notify":["update",[1]]}`.
 ///
-/// Unchecked because the calls of a `TableSink` come one after the other.
+/// Unchecked because the calls to a `TableSink` are serialized.
 final class UpdatesAnswer: TableSink, @unchecked Sendable {
     private let exchange: Exchange
     private let place: ConcurrencyLimit.Place
@@ -194,10 +194,10 @@ final class UpdatesAnswer: TableSink, @unchecked Sendable {
 }
 
 extension Exchange {
-    /// Ends a stream of lines that has begun.
+    /// Ends a stream of JSON lines that has started.
     func end(_ reason: SubscriptionEnd, inlineCodes: Bool) {
         switch reason {
-        // Broken off, so that clients know that more would have come.
+        // Aborting tells the client that the stream is incomplete.
         case .interrupted: abort()
         case .failed(let reason, let code):
             var line = JSONWriter()
@@ -210,7 +210,7 @@ extension Exchange {
 }
 
 extension Response {
-    /// Ends with a line break: Corrosion's client drops the last byte of a line that has none.
+    /// The body ends with a newline, because Corrosion's client drops the last byte of a line without one.
     static func refusal(_ refusal: SubscriptionRefusal) -> Response {
         let status =
             switch refusal {

@@ -26,7 +26,7 @@ extension APIHandler {
     ) {
         let exchange = call.exchange
         guard let place = call.limit.place() else {
-            return exchange.respond(comesBack ? .comeBack("too many subscriptions begin at once", code: .overloaded) : .overloaded)
+            return exchange.respond(comesBack ? .comeBack("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionAnswer(
             to: exchange, as: form, batchBytes: limits.rowBytes, place: place, comesBack: comesBack, heartbeat: heartbeat,
@@ -34,8 +34,8 @@ extension APIHandler {
         exchange.onGone(sql(for: call).subscribe(request, into: answer))
     }
 
-    /// `GET /v1/subscriptions?query=SQL[&params=JSON]`: an `EventSource` sends neither a body nor fields of its own, and comes back by
-    /// itself with the last id that it has seen. It cannot be told to begin anew, so that happens here.
+    /// `GET /v1/subscriptions?query=SQL[&params=JSON]`, for an `EventSource`, which can send neither a body nor custom headers. It
+    /// reconnects with the last id that it saw and cannot be told to start over, so the agent restarts the subscription for it.
     func answerBrowser(_ call: Route.Call) throws {
         let (head, query) = (call.request.head, call.query)
         guard let sql = query.text("query") else { return call.exchange.respond(.allowing(Route.allMethods)) }
@@ -48,7 +48,7 @@ extension APIHandler {
             do throws(JSONError) {
                 statement = try StatementDecoder.statement(body.take() + Array(parameters.utf8) + [UInt8(ascii: "]")])
             } catch {
-                // There is no body that could be wrong.
+                // The request has no body, so the error names the parameter.
                 throw RequestQuery.Malformed(
                     name: "params", value: String(parameters.prefix(100)), expected: "a JSON array or object, as [1,\"x\"]")
             }

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Lets large requests be worked on one after another: what is made of a body takes several times its size.
+/// Lets large requests be processed one at a time, because a decoded body takes several times its size.
 final class Turns: Sendable {
-    /// The right to work; ends when it is let go.
+    /// Permission to proceed. Releasing it admits the next request.
     final class Turn: Sendable {
         private let turns: Turns
         fileprivate init(_ turns: Turns) { self.turns = turns }
@@ -11,7 +11,7 @@ final class Turns: Sendable {
 
     private struct State {
         var isTaken = false
-        /// As many as there are places for requests, at most.
+        /// Bounded by the number of concurrent requests.
         var waiting: [CheckedContinuation<Void, Never>] = []
     }
 

@@ -1,8 +1,9 @@
 import PatinaProtocol
 
-/// `?wait=2`, `?wait=all`, `?wait=region:1` or `?wait=region:all` of a transaction: who has to have it before its client is answered.
+/// The `wait` parameter of a transaction (`2`, `all`, `region:1` or `region:all`): how many other nodes must confirm it before the
+/// response.
 struct DurableWait: Hashable, Sendable {
-    /// Seconds that such a transaction waits unless `wait_timeout` says otherwise, and the most that may be asked for.
+    /// The default and the maximum for `wait_timeout`.
     static let patience: Duration = .seconds(10)
     static let longestPatience: Duration = .seconds(3_600)
 
@@ -10,7 +11,7 @@ struct DurableWait: Hashable, Sendable {
     let isRegional: Bool
     let patience: Duration
 
-    /// Nil when nobody has to.
+    /// Nil if no confirmation is required.
     init?(_ query: RequestQuery) throws(RequestQuery.Malformed) {
         let patience = try query.seconds("wait_timeout", upTo: Self.longestPatience)
         guard let text = query.text("wait") else { return nil }
@@ -22,7 +23,7 @@ struct DurableWait: Hashable, Sendable {
             guard let number = Int(count), (0...100_000).contains(number) else {
                 throw RequestQuery.Malformed(
                     name: "wait", value: text,
-                    expected: "a number of other nodes, or all, either of them behind region: if only this region counts")
+                    expected: "a number of other nodes or all, optionally with the prefix region: to count only this region")
             }
             if number == 0 { return nil }
             wanted = .atLeast(number)
@@ -30,7 +31,7 @@ struct DurableWait: Hashable, Sendable {
         self.patience = patience ?? Self.patience
     }
 
-    /// Whether as many have it as were wanted.
+    /// Whether enough nodes have confirmed.
     func isEnough(_ confirmation: ConfirmedVersion) -> Bool {
         switch wanted {
         case .atLeast(let count): confirmation.holders.count >= count
@@ -40,7 +41,7 @@ struct DurableWait: Hashable, Sendable {
 }
 
 extension RequestQuery {
-    /// `?after=actor:version[,actor:version]` of a read: what it has to see. Empty without the parameter.
+    /// The `after=actor:version[,actor:version]` parameter of a read: the versions that it must see. Empty if absent.
     func seenVersions() throws(Malformed) -> [ActorVersion] {
         guard let text = text("after") else { return [] }
         var versions: [ActorVersion] = []
@@ -49,7 +50,7 @@ extension RequestQuery {
             guard halves.count == 2, let actor = ActorID(String(halves[0])), let version = UInt64(halves[1]), versions.count < 64 else {
                 throw Malformed(
                     name: "after", value: text,
-                    expected: "ACTOR:VERSION, as transactions answer them in actor_id and version; up to 64 with commas")
+                    expected: "up to 64 comma-separated ACTOR:VERSION pairs, from the actor_id and version of transaction responses")
             }
             versions.append(ActorVersion(actor, version))
         }

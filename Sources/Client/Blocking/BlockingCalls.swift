@@ -1,22 +1,22 @@
 import PatinaCore
 import PatinaWeb
 
-/// For the command line, whose threads do one thing at a time. They ask one agent, once.
+/// Blocking calls for the CLI. They use one agent and do not retry.
 extension AgentClient {
-    /// Sends the request and blocks the calling thread until the answer is there.
+    /// Sends the request and blocks until the response is complete.
     package func wait<Answer>(for call: AgentCall<Answer>) throws(AgentClientError) -> Answer {
         let request = try call.request.get()
         let (response, place) = try send(request)
         return try call.read(response.head, try response.whole(place), place)
     }
 
-    /// As `query`.
+    /// The blocking form of `query`.
     package func rows(of statement: Statement, timeout: Duration? = nil) throws(AgentClientError) -> BlockingRows {
         let (response, place) = try open(.query(statement, timeout: timeout))
         return try BlockingRows(response, place)
     }
 
-    /// As `changes`, but ends with the connection.
+    /// The blocking form of `changes`. It does not reconnect.
     package func changeLines(after last: UInt64?, tables: [String]) throws(AgentClientError) -> ChangeLines {
         let (response, place) = try open(ChangeCursor.request(after: last, tables: tables))
         return ChangeLines(response, place)
@@ -39,14 +39,14 @@ extension AgentClient {
                     return (try client.send(encoded(request, at: 0, token: token)), place)
                 } catch {
                     guard case .unreachable = error else { throw error }
-                    // The first address is the best, and so is its reason.
+                    // The first address is the preferred one, so its error is reported.
                     failure = failure ?? error
                 }
             }
         } catch {
             failure = error
         }
-        throw AgentClientError(failure ?? .unreachable(reason: "it has no address"), place)
+        throw AgentClientError(failure ?? .unreachable(reason: "the host has no address"), place)
     }
 }
 

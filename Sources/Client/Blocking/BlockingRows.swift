@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaWeb
 
-/// The answer to a query as it comes, for a thread that may block: the columns at once, the rows one after another.
+/// Reads a query's result row by row with blocking calls. The columns are available at once.
 package final class BlockingRows {
     package let columns: [String]
     private let response: BlockingResponse
@@ -15,7 +15,7 @@ package final class BlockingRows {
         columns = reader.columns ?? []
     }
 
-    /// The next row; nil after the last. Throws also when the stream ends without its last line.
+    /// The next row, or nil after the last. Throws if the stream ends early.
     package func next() throws(AgentClientError) -> [Value]? {
         reader.isComplete ? nil : try reader.read(try response.line(place), place)
     }

@@ -5,23 +5,24 @@ import PatinaWeb
 /// A request to the HTTP API.
 package struct AgentRequest: Hashable, Sendable {
     var method: String
-    /// `/v1/queries`, encoded.
+    /// The percent-encoded path, such as `/v1/queries`.
     var path: String
-    /// Parameters of the query, encoded: `timeout=1`.
+    /// Percent-encoded query parameters, such as `timeout=1`.
     var parameters: [String] = []
     /// JSON.
     var body: [UInt8]?
-    /// In place of `body`, for statements with large blobs: what newer agents take, and what the other form is made of if need be.
+    /// These replace `body` for statements with large blobs: the base64 form that newer agents accept, and the statements for the fallback
+    /// form.
     var typedBody: [UInt8]?
     var untypedBody: StatementBody?
-    /// Sent again, it is done once.
+    /// Makes retries safe.
     var idempotencyKey: String?
 
     var target: String { parameters.isEmpty ? path : path + "?" + parameters.joined(separator: "&") }
 
     static let transactions = "/v1/transactions"
 
-    /// - Parameter blobs: how they travel, both ways, where the agent knows that form.
+    /// - Parameter blobs: the encoding of blobs in both directions, if the agent supports it.
     static func post(
         _ path: String, _ parameters: [String], running statements: StatementBody, blobs: BlobForm
     ) throws(AgentClientError) -> AgentRequest {
@@ -43,7 +44,7 @@ package struct AgentRequest: Hashable, Sendable {
         AgentRequest(method: "POST", path: path, parameters: parameters, body: body)
     }
 
-    /// Starts a query, whose rows come one after the other.
+    /// The request for a query, whose rows are streamed.
     static func query(_ statement: Statement, timeout: Duration?, after: [String] = [], blobs: BlobForm = .numbers) throws(AgentClientError)
         -> AgentRequest
     {
@@ -51,7 +52,7 @@ package struct AgentRequest: Hashable, Sendable {
         return try .post("/v1/queries", timeoutParameter(timeout) + seen, running: .one(statement), blobs: blobs)
     }
 
-    /// Text as it may stand in a path or a parameter.
+    /// Percent-encodes text for a path or a query parameter.
     package static func encoded(_ text: String) -> String {
         text.utf8.map { byte in
             let isPlain = (48...57).contains(byte) || (65...90).contains(byte) || (97...122).contains(byte) || byte == 95 || byte == 45
@@ -62,11 +63,11 @@ package struct AgentRequest: Hashable, Sendable {
     static func timeoutParameter(_ timeout: Duration?) -> [String] { timeout.map { ["timeout=\(Double($0.nanoseconds) / 1e9)"] } ?? [] }
 }
 
-/// A request, and what its whole answer means: the same for callers that block and for those that await.
+/// A request and the decoder for its response, shared by the blocking and async APIs.
 package struct AgentCall<Answer: Sendable>: Sendable {
-    /// Fails for parameters that would not arrive as they are.
+    /// A failure if a parameter cannot be encoded faithfully.
     let request: Result<AgentRequest, AgentClientError>
-    /// Makes the answer of a JSON value; nil when it is not one of an agent.
+    /// Decodes the response. Returns nil if it has the wrong shape.
     let answer: @Sendable (JSONValue) -> Answer?
 
     /// - Parameter place: names the request in errors.
@@ -74,42 +75,42 @@ package struct AgentCall<Answer: Sendable>: Sendable {
         guard head.status == 200 else { throw .refusal(head, body, place) }
         let json: JSONValue
         do throws(JSONError) { json = try JSONValue(json: body) } catch { throw .malformed(request: place, reason: error.description) }
-        guard let answer = answer(json) else { throw .malformed(request: place, reason: "its JSON lacks what was asked for") }
+        guard let answer = answer(json) else { throw .malformed(request: place, reason: "the JSON lacks the expected fields") }
         return answer
     }
 }
 
-/// What a transaction did.
+/// The result of a committed transaction.
 public struct TransactionReply: Hashable, Sendable {
     public struct Result: Hashable, Sendable {
         public var rowsAffected: Int64
         public var seconds: Double
-        /// Of a SELECT, and of a `RETURNING` clause; empty for other statements.
+        /// The rows of a SELECT or a `RETURNING` clause. Empty for other statements.
         public var rows: [ResultRow]
-        /// Their names, also where there are no rows.
+        /// The column names, even if there are no rows.
         public var columns: [String] = []
-        /// `rows` is empty because they are gone. Only with `ExecuteOptions.acceptsLostRows`.
+        /// True if `rows` is empty because the agent did not keep them. Requires `ExecuteOptions.acceptsLostRows`.
         public var areRowsLost = false
     }
 
-    /// Of each statement.
+    /// One result for each statement.
     public var results: [Result]
     public var seconds: Double
-    /// The number that the node gave this transaction; nil when no replicated row changed.
+    /// The version number that the node assigned. Nil if no replicated row changed.
     public var version: UInt64?
     /// The node that ran it.
     public var actor: ActorID?
-    /// It had been committed before, under the same key.
+    /// True if an earlier attempt with the same key had already committed it.
     public var isRepeated: Bool
-    /// Other nodes that have it on their disks, and those that were waited for in vain. Empty unless `ExecuteOptions.wait` asks.
+    /// The other nodes that have stored it, and those that did not confirm in time. Empty unless `ExecuteOptions.wait` is set.
     public var holders: [ActorID]
     public var missing: [ActorID]
-    /// As many have it as `ExecuteOptions.wait` asked for; true without that.
+    /// True if as many nodes confirmed as `ExecuteOptions.wait` requires, or if it is unset.
     public var isDurable = true
 }
 
 extension TransactionReply {
-    /// What queries wait for; nil when no replicated row changed.
+    /// The value for a query's `after` parameter. Nil if no replicated row changed.
     var name: String? {
         guard let actor, let version else { return nil }
         return "\(actor.hexadecimal):\(version)"
@@ -130,7 +131,7 @@ extension AgentCall<TransactionReply> {
         return AgentCall(request: request) { answer in
             guard let results = answer["results"]?.array, results.allSatisfy({ $0["rows_affected"]?.integer != nil }) else { return nil }
             let isRepeated = answer["repeated"] == .boolean(true)
-            // Former builds leave all rows out without a word.
+            // Older releases omit all rows from a replayed response without saying so.
             let mayHaveLost = isRepeated && !results.contains { $0["columns"] != nil || $0["rows_lost"] != nil }
             func actors(_ name: String) -> [ActorID] {
                 answer["durable"]?[name]?.array?.compactMap { $0.string.flatMap { ActorID($0) } } ?? []
@@ -152,7 +153,7 @@ extension AgentCall<TransactionReply> {
 }
 
 extension Value {
-    /// As agents write it.
+    /// Decodes a cell in the agent's JSON format.
     fileprivate init(cell: JSONValue) {
         switch cell {
         case .integer(let number): self = .integer(number)
@@ -170,19 +171,19 @@ extension AgentCall<Bool> {
     static var ready: AgentCall { AgentCall(request: .success(.get("/v1/ready"))) { $0["ready"] == .boolean(true) } }
 }
 
-/// How an agent is.
+/// An agent's health statistics.
 public struct AgentHealth: Hashable, Sendable {
-    /// Versions that are known of and not here.
+    /// The number of known versions that the node lacks.
     public var gaps: Int64
-    /// Members alive, this one included.
+    /// The number of live members, including this one.
     public var members: Int64
-    /// Seconds that the changes of other nodes took to get here, 99 of 100 of them.
+    /// The 99th percentile of the replication lag, in seconds.
     public var p99LagSeconds: Double
-    /// Changes that wait for the database.
+    /// The number of changes queued for the database.
     public var queueSize: Int64
-    /// Values and rows of other nodes that no table here takes.
+    /// The number of replicated values and rows that do not fit the local schema.
     public var unapplied: Int64
-    /// Versions that wait for a table or column.
+    /// The number of versions that are deferred until a table or column exists.
     public var waitingForSchema: Int64
 }
 
@@ -198,11 +199,11 @@ extension AgentCall<AgentHealth> {
     }
 }
 
-/// What tables hold.
+/// The row count of a set of tables.
 public struct TableStatistics: Hashable, Sendable {
-    /// Of all the tables that there are.
+    /// The total over the tables that exist.
     public var rows: Int64
-    /// The names of those that there are not.
+    /// The names of the tables that do not exist.
     public var unknownTables: [String]
 }
 

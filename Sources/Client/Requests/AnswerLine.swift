@@ -1,18 +1,18 @@
 import PatinaCore
 import PatinaJSON
 
-/// One line of an answer that is streamed.
+/// One decoded line of a streamed response.
 enum AnswerLine: Hashable, Sendable {
     enum Kind: String, Sendable { case insert, update, delete }
 
     case columns([String])
     case row(id: UInt64, values: [Value])
-    /// All rows were given. `change` is the last one that is in them; nil for a query.
+    /// The end of the rows. `change` is the last change that they include, or nil for a plain query.
     case end(change: UInt64?)
-    /// A change of a result.
+    /// A change to a subscription's result.
     case resultChange(Kind, row: UInt64, values: [Value], id: UInt64)
     case notice(Kind, key: [Value])
-    /// The id of the last change before the feed.
+    /// The feed's position: the id of the last change so far.
     case position(UInt64)
     indirect case rowChange(ReplicatedChange)
     case missing(id: UInt64, tables: [String])
@@ -74,7 +74,7 @@ enum AnswerLine: Hashable, Sendable {
         }
     }
 
-    /// What stands in an array such as `["insert",1,["x",2],3]`: numbers, rows and a kind, each in their order.
+    /// Sorts the elements of an array such as `["insert",1,["x",2],3]` into numbers, rows and a kind.
     private static func parts(_ reader: inout JSONReader) throws(JSONError) -> (numbers: [UInt64], rows: [[Value]], kind: Kind?) {
         var numbers: [UInt64] = []
         var rows: [[Value]] = []
@@ -97,7 +97,7 @@ enum AnswerLine: Hashable, Sendable {
 
     static func number(_ reader: inout JSONReader) throws(JSONError) -> UInt64 {
         guard case .integer(let value) = try reader.readNumber(), let number = UInt64(exactly: value) else {
-            throw reader.shape("a number that counts is expected")
+            throw reader.shape("expected a non-negative integer")
         }
         return number
     }
@@ -109,24 +109,24 @@ enum AnswerLine: Hashable, Sendable {
     }
 }
 
-/// Follows the answer to a query line by line.
+/// Validates and decodes the response to a query, line by line.
 struct RowReader: Sendable {
     /// Nil before the first line.
     private(set) var columns: [String]?
     /// The last row was read.
     private(set) var isComplete = false
 
-    /// The row of the next line; nil for a line that has none.
+    /// The row in the next line, or nil if the line is not a row.
     ///
-    /// - Parameter line: nil when the answer ends.
+    /// - Parameter line: nil at the end of the response.
     mutating func read(_ line: [UInt8]?, _ place: String) throws(AgentClientError) -> [Value]? {
-        guard let line else { throw .broken(request: place, reason: "the answer ended before the last row") }
+        guard let line else { throw .broken(request: place, reason: "the response ended before the last row") }
         switch (try AnswerLine(line, place), columns) {
         case (.columns(let names), nil): columns = names
         case (.row(_, let values), let columns?) where values.count == columns.count: return values
         case (.end, .some): isComplete = true
         case (.failure(let reason, let code), _): throw .refused(request: place, status: 200, reason: reason).with(code)
-        default: throw .malformed(request: place, reason: "its lines are not those of a query")
+        default: throw .malformed(request: place, reason: "the response is not a query result")
         }
         return nil
     }

@@ -1,12 +1,12 @@
 import PatinaCore
 import PatinaJSON
 
-/// What a request has the agent run.
+/// The statements in a request body.
 enum StatementBody: Hashable, Sendable {
     case one(Statement)
     case list([Statement])
 
-    /// Bytes of a blob from which on it is worth a form that only newer agents know.
+    /// From this blob size on, the base64 form is worth trying, although only newer agents accept it.
     private static let largeBlob = 1 << 10
 
     private var statements: [Statement] {
@@ -16,7 +16,7 @@ enum StatementBody: Hashable, Sendable {
         }
     }
 
-    /// Throws `misuse` for parameters that would not arrive as they are.
+    /// Throws `misuse` if a parameter cannot be encoded faithfully.
     func check() throws(AgentClientError) { for statement in statements { try statement.check() } }
 
     var hasLargeBlob: Bool {

@@ -1,9 +1,9 @@
 import PatinaCore
 
-/// A type that a value of SQLite becomes, and that a parameter can have.
+/// A Swift type that converts to and from a SQLite value, for columns and parameters.
 ///
-/// `Int` and the smaller integers, `Int64`, `Double`, `String`, `[UInt8]`, `Bool` (1 and 0), `Value`, and optionals of them for NULL.
-/// Nothing is rounded or cut off: what does not fit is an error.
+/// These types conform: `Int` and smaller integers, `Int64`, `Double`, `String`, `[UInt8]`, `Bool` (1 and 0), `Value`, and their optionals
+/// for NULL. Nothing is rounded or truncated; a value that does not fit is an error.
 public protocol ColumnValue: Sendable {
     /// Nil for a value of another type.
     init?(columnValue: Value)
@@ -37,7 +37,7 @@ extension ColumnValue where Self: FixedWidthInteger {
     public var columnValue: Value { .integer(Int64(self)) }
 }
 
-/// An enum of strings or numbers needs no more than to say that it is a `ColumnValue`.
+/// An enum with string or number raw values only needs to declare the conformance.
 extension ColumnValue where Self: RawRepresentable, RawValue: ColumnValue {
     public init?(columnValue: Value) {
         guard let raw = RawValue(columnValue: columnValue) else { return nil }
@@ -47,7 +47,7 @@ extension ColumnValue where Self: RawRepresentable, RawValue: ColumnValue {
     public var columnValue: Value { rawValue.columnValue }
 }
 
-// Those that always fit the 64 bits with sign of SQLite.
+// The integer types that always fit SQLite's signed 64 bits.
 extension Int: ColumnValue {}
 extension Int64: ColumnValue {}
 extension Int32: ColumnValue {}

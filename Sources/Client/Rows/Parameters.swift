@@ -8,7 +8,7 @@ extension Statement: ExpressibleByStringLiteral {
 extension Statement.Parameters: ExpressibleByArrayLiteral {
     public init(arrayLiteral values: (any ColumnValue)?...) { self.init(values) }
 
-    /// As many values as there are, in their order.
+    /// Positional parameters, in order.
     public init(_ values: some Sequence<(any ColumnValue)?>) { self = .positional(values.map { $0?.columnValue ?? .null }) }
 }
 
@@ -20,14 +20,14 @@ extension Statement.Parameters: ExpressibleByDictionaryLiteral {
 }
 
 extension Statement {
-    /// Throws `misuse` for parameters that would not arrive as they are.
+    /// Throws `misuse` if a parameter cannot be encoded faithfully.
     func check() throws(AgentClientError) {
         switch parameters {
         case .none: return
         case .positional(let values): for (index, value) in values.enumerated() { try Self.check("\(index + 1)", value) }
         case .named(let values):
             for parameter in values {
-                // The agent would take NULL for a name that it does not find.
+                // The agent would bind NULL to a placeholder whose name does not match.
                 guard let sigil = parameter.name.first, ":@$".contains(sigil) else {
                     throw .misuse("parameter \(parameter.name): write the name as in the SQL, such as \":\(parameter.name)\"")
                 }
@@ -45,7 +45,7 @@ extension Statement {
         }
     }
 
-    /// As far as its words tell: it has RETURNING, or it does not write. What stands in quotes and comments is passed over.
+    /// A lexical guess: the statement has RETURNING or does not write. Quoted text and comments are skipped.
     var returnsRows: Bool {
         var words: [String] = []
         var rest = Array(sql.utf8)[...]
@@ -65,7 +65,7 @@ extension Statement {
         return words.contains("returning") || !writes && ["select", "with", "values"].contains(words.first)
     }
 
-    /// As the API takes it.
+    /// The statement in the API's JSON format.
     func json() throws(AgentClientError) -> [UInt8] {
         try check()
         return StatementBody.one(self).json()

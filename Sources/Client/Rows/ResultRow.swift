@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A row of a result. Its values are had by the names of the columns, by position, or all together as a type of the program's own:
+/// One row of a result. Read its values by column name or position, or decode it into your own type:
 ///
 /// ```swift
 /// let text: String = try row["text"]
@@ -8,10 +8,10 @@ import PatinaCore
 /// ```
 public struct ResultRow: Hashable, Sendable, CustomStringConvertible {
     public let columns: [String]
-    /// As many as columns.
+    /// One for each column.
     public let values: [Value]
 
-    /// - Parameter values: as many as columns.
+    /// - Parameter values: one for each column.
     init(columns: [String], values: [Value]) {
         self.columns = columns
         self.values = values
@@ -19,13 +19,12 @@ public struct ResultRow: Hashable, Sendable, CustomStringConvertible {
 
     /// The value of a column.
     ///
-    /// Throws `misuse` when no column or several have that name, or the value is not of that type: NULL is none of `String`, but one of
-    /// `String?`.
+    /// Throws `misuse` if the name matches no column or several, or if the value has another type. Use an optional type to accept NULL.
     public subscript<T: ColumnValue>(_ column: String) -> T {
         get throws(AgentClientError) { try value(at: try position(of: column)) }
     }
 
-    /// The value of a column that is counted from 0. As above.
+    /// The value at a zero-based position. Throws like the subscript by name.
     public subscript<T: ColumnValue>(_ position: Int) -> T {
         get throws(AgentClientError) {
             guard values.indices.contains(position) else { throw .misuse("there is no column \(position): the row has \(values.count)") }
@@ -51,7 +50,7 @@ public struct ResultRow: Hashable, Sendable, CustomStringConvertible {
     func mismatch(at position: Int, _ type: Any.Type) -> AgentClientError {
         let value = values[position]
         let advice = value == .null ? "ask for \(type)?, or give it a value with coalesce()" : "ask for the type that it has"
-        return .misuse("column \(columns[position]) holds \(value.kind), which is no \(type): \(advice)")
+        return .misuse("column \(columns[position]) holds \(value.kind), which is not a \(type): \(advice)")
     }
 
     /// `id: 1, text: "hello"`

@@ -1,9 +1,9 @@
 import PatinaCore
 
 extension ResultRow {
-    /// The row as a type of the program's own, whose properties are named like the columns; or its only value, as `Int` for example.
+    /// Decodes the row into a type whose properties are named like the columns, or a one-column row into a type such as `Int`.
     ///
-    /// Throws `misuse` when a column is missing or holds something else.
+    /// Throws `misuse` if a column is missing or has the wrong type.
     public func decode<T: Decodable>(_ type: T.Type = T.self) throws(AgentClientError) -> T {
         do {
             if let single = try CellDecoder.direct(type, in: self, at: 0) {
@@ -14,12 +14,12 @@ extension ResultRow {
         } catch let error as AgentClientError {
             throw error
         } catch {
-            throw .misuse("the row (\(self)) is no \(type): \(error)")
+            throw .misuse("cannot decode the row (\(self)) as \(type): \(error)")
         }
     }
 }
 
-/// Gives the values of a row to a type that reads itself by names.
+/// The `Decoder` for a row, keyed by column name.
 private struct RowDecoder: Decoder {
     let row: ResultRow
     let codingPath: [any CodingKey] = []
@@ -30,7 +30,7 @@ private struct RowDecoder: Decoder {
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        throw AgentClientError.misuse("a row is no array: decode a type whose properties are named like the columns")
+        throw AgentClientError.misuse("a row is not an array: decode a type whose properties are named like the columns")
     }
 
     func singleValueContainer() throws -> any SingleValueDecodingContainer {
@@ -47,7 +47,7 @@ private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func contains(_ key: Key) -> Bool { row.columns.contains(key.stringValue) }
     func decodeNil(forKey key: Key) throws -> Bool { row.values[try row.position(of: key.stringValue)] == .null }
 
-    // For all types, the numbers that the protocol lists one by one included.
+    // This also satisfies the protocol's separate requirement for each number type.
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T {
         try CellDecoder(row: row, position: try row.position(of: key.stringValue)).decode(type)
     }
@@ -61,7 +61,7 @@ private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder(forKey key: Key) throws -> any Decoder { CellDecoder(row: row, position: try row.position(of: key.stringValue)) }
 }
 
-/// Gives one value to a type that reads itself, such as an enum of strings.
+/// The `Decoder` for a single value, such as an enum with string raw values.
 private struct CellDecoder: Decoder, SingleValueDecodingContainer {
     let row: ResultRow
     let position: Int
@@ -72,7 +72,7 @@ private struct CellDecoder: Decoder, SingleValueDecodingContainer {
         .misuse("column \(column) is one value, which has no parts: read it as a String, and decode that")
     }
 
-    /// The value as a type that SQLite knows; nil when the type is not one.
+    /// Converts the value directly. Returns nil if the type has no direct conversion.
     static func direct<T>(_ type: T.Type, in row: ResultRow, at position: Int) throws -> T? {
         guard row.values.indices.contains(position) else { return nil }
         let value = row.values[position]

@@ -1,9 +1,9 @@
 import PatinaCore
 import PatinaWeb
 
-/// The rows of a query. It is sent when they are asked for, and again each time; leaving a loop early ends it.
+/// The rows of a query. Each iteration sends the query, and leaving the loop early cancels it.
 ///
-/// Until its first row has come it is sent again after a failure that may pass, to the next agent if there is one.
+/// A temporary failure before the first row is retried, at the next agent if there is one.
 public struct RowQuery: AsyncSequence, Sendable {
     public typealias Element = ResultRow
     public typealias Failure = AgentClientError
@@ -11,10 +11,10 @@ public struct RowQuery: AsyncSequence, Sendable {
     let client: AgentClient
     let statement: Statement
     let timeout: Duration?
-    /// Names of transactions that it has to see.
+    /// The transactions that the query must see.
     var after: [String] = []
 
-    /// Row after row, as fast as the program takes them.
+    /// Streams the rows at the caller's pace.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(query: self) }
 
     public func all() async throws(AgentClientError) -> [ResultRow] {
@@ -23,14 +23,14 @@ public struct RowQuery: AsyncSequence, Sendable {
         return rows
     }
 
-    /// All rows, each as a type whose properties are named like the columns.
+    /// All rows, each decoded into a type whose properties are named like the columns.
     public func all<T: Decodable>(as type: T.Type) async throws(AgentClientError) -> [T] {
         var rows: [T] = []
         for try await row in self { rows.append(try row.decode(type)) }
         return rows
     }
 
-    /// All rows, and the names of the columns also where there are none.
+    /// All rows and the column names, which are present even if there are no rows.
     public func table() async throws(AgentClientError) -> (columns: [String], rows: [ResultRow]) {
         var (iterator, rows) = (makeAsyncIterator(), [ResultRow]())
         while let row = try await iterator.next(isolation: nil) { rows.append(row) }
@@ -43,7 +43,7 @@ public struct RowQuery: AsyncSequence, Sendable {
         return nil
     }
 
-    /// The first row as a type of the program's own, or as its only value: `first(as: Int.self)`.
+    /// The first row, decoded into your own type or as a single value: `first(as: Int.self)`.
     public func first<T: Decodable>(as type: T.Type) async throws(AgentClientError) -> T? { try await first()?.decode(type) }
 
     /// The only row. Throws `misuse` when there is none, or more than one.
@@ -57,10 +57,10 @@ public struct RowQuery: AsyncSequence, Sendable {
         return only
     }
 
-    /// The only row as a type of the program's own, or as its only value: `one(as: Int.self)`.
+    /// The only row, decoded into your own type or as a single value: `one(as: Int.self)`.
     public func one<T: Decodable>(as type: T.Type) async throws(AgentClientError) -> T { try await one().decode(type) }
 
-    /// How long the agent may say nothing. It may first wait for `after`, as long as for a row.
+    /// How long the agent may be silent. It may first wait for `after` for as long as it may take for a row.
     private var patience: Duration {
         guard let timeout, timeout > .zero else { return client.timeout }
         return timeout * (after.isEmpty ? 1 : 2) + AgentClient.grace
@@ -76,7 +76,7 @@ public struct RowQuery: AsyncSequence, Sendable {
 
         fileprivate init(query: RowQuery) { self.query = query }
 
-        /// The next row; nil after the last. Throws also when the answer ends without its last line.
+        /// The next row, or nil after the last. Throws if the response ends early.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> ResultRow? {
             guard !isOver else { return nil }
             do throws(AgentClientError) {
@@ -102,7 +102,7 @@ public struct RowQuery: AsyncSequence, Sendable {
             while true {
                 do throws(AgentClientError) {
                     answer = try await client.open(request, at: attempts.agent, patience: query.patience)
-                    // Signs of life end after an hour.
+                    // The agent stops sending keep-alives after an hour.
                     if query.timeout == .zero { answer?.response.limitSilence(to: nil) }
                     let row = try await following()
                     client.agents.prefer(attempts.agent)

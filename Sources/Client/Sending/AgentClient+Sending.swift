@@ -2,17 +2,17 @@ import PatinaCore
 import PatinaJSON
 import PatinaWeb
 
-/// One attempt at one agent, and reads, which take as many as they need.
+/// Sends single attempts, and retries reads.
 extension AgentClient {
-    /// What an agent may take beyond the time that it was given.
+    /// How much longer than its time limit the client waits for an agent.
     static let grace = Duration.seconds(5)
 
-    /// Keeps connections for all clients of the process.
+    /// The connection pool of all clients in the process.
     private static let connections = AsyncHTTPClient()
 
-    /// Sends a request that changes nothing, and reads its answer as a whole.
+    /// Sends a read-only request and decodes its complete response.
     ///
-    /// - Parameter retries: rounds over all agents after the first.
+    /// - Parameter retries: the number of rounds over all agents after the first.
     func answer<Answer>(to call: AgentCall<Answer>, retries: Int) async throws(AgentClientError) -> Answer {
         let request = try call.request.get()
         var attempts = Attempts(self, retries: retries, patience: timeout)
@@ -28,9 +28,9 @@ extension AgentClient {
         }
     }
 
-    /// The answer to a request that succeeded, which is read as it comes; `place` names the request in errors.
+    /// Opens a streamed response with status 200. The returned `place` names the request in errors.
     ///
-    /// - Parameter lostStatus: by which the agent says that a stream cannot go on where it was.
+    /// - Parameter lostStatus: the status by which the agent reports that a stream cannot resume.
     func open(
         _ request: AgentRequest, at agent: Int, patience: Duration, lostStatus: Int? = nil
     ) async throws(AgentClientError) -> (response: AsyncResponse, place: String) {
@@ -47,14 +47,14 @@ extension AgentClient {
         throw isLost ? .lost(request: place, reason: reason).with(code) : refusal
     }
 
-    /// - Parameter patience: for a turn, for the head of the answer, and for each further part of it.
+    /// - Parameter timeLimit: applies separately to waiting for a slot, for the response headers and for each chunk.
     func send(
         _ request: AgentRequest, to agent: Int, through turnstile: Turnstile, patience: Duration
     ) async throws(AgentClientError) -> (AsyncResponse, String) {
         let place = place(of: request, at: agent)
         guard await turnstile.enter(within: patience) else {
             if Task.isCancelled { throw .cancelled }
-            throw .unreachable(request: place, reason: "\(Agents.requestsAtOnce) earlier requests still wait for their answers")
+            throw .unreachable(request: place, reason: "\(Agents.requestsAtOnce) earlier requests are still waiting for their responses")
         }
         defer { turnstile.leave() }
         var token = token
@@ -67,7 +67,7 @@ extension AgentClient {
         if let typed = request.typedBody, agents.takesTyped(agent) {
             request.body = typed
             let response = try await send(encoded(request, at: agent, token: token), to: agent, patience: patience, place)
-            // Refused before anything ran, for its form or for another reason: the other form tells which.
+            // Nothing ran. Retrying in the fallback form shows whether the form was the cause.
             guard response.head.status == 400 || response.head.status == 422 else { return (response, place) }
             isTypedRefused = true
         }
@@ -84,15 +84,15 @@ extension AgentClient {
         do throws(HTTPClientError) {
             for endpoint in try await agents.urls[agent].endpoints() {
                 do throws(HTTPClientError) {
-                    // Connecting ends first: after that nobody knows that nothing was sent.
+                    // The connect timeout must expire first, because only then is it certain that nothing was sent.
                     let response = try await Self.connections.send(
                         request, to: endpoint, timeout: patience, patience: min(connectTimeout, patience / 2))
                     response.limitSilence(to: patience)
                     return response
                 } catch {
-                    // Nothing was sent: the host's next address may do.
+                    // Nothing was sent, so the host's next address can be tried.
                     guard case .unreachable = error else { throw error }
-                    // The first address is the best, and so is its reason.
+                    // The first address is the preferred one, so its error is reported.
                     failure = failure ?? error
                 }
             }
@@ -100,13 +100,13 @@ extension AgentClient {
             failure = error
         }
         agents.noteFailure(at: agent, isTLSMismatch: failure?.isTLSMismatch == true)
-        throw AgentClientError(failure ?? .unreachable(reason: "it has no address"), place)
+        throw AgentClientError(failure ?? .unreachable(reason: "the host has no address"), place)
     }
 
-    /// For whoever talks to the same agent without this client.
+    /// For callers that connect to the same agent without this client.
     package func firstEndpoint() async throws(HTTPClientError) -> WebEndpoint { try await agents.urls[0].endpoints()[0] }
 
-    /// As errors name the request: `POST http://127.0.0.1:8080/v1/queries`.
+    /// The request's name in errors: `POST http://127.0.0.1:8080/v1/queries`.
     func place(of request: AgentRequest, at agent: Int) -> String { "\(request.method) \(agents.urls[agent])\(request.path)" }
 
     func encoded(_ request: AgentRequest, at agent: Int, token: String?) -> ClientRequest {
@@ -121,15 +121,15 @@ extension AgentClient {
     }
 
     static func check(_ token: String?) throws(AgentClientError) {
-        guard token?.isEmpty != true else { throw .misuse("the token is empty: pass nil where there is none") }
+        guard token?.isEmpty != true else { throw .misuse("the token is empty: pass nil if there is none") }
         guard token?.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) ?? true else {
-            throw .misuse("the token has characters that no token has: pass it without line breaks and spaces")
+            throw .misuse("the token contains invalid characters: pass it without line breaks and spaces")
         }
     }
 }
 
 extension AsyncResponse {
-    /// The lines that have come, at least one; nil at the end.
+    /// The lines that have arrived (at least one), or nil at the end.
     func lines(_ place: String) async throws(AgentClientError) -> [[UInt8]]? {
         do throws(HTTPClientError) { return try await nextLines() } catch { throw AgentClientError(error, place) }
     }

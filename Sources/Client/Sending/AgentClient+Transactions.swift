@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaJSON
 import PatinaWeb
 
-/// Sends a transaction until it is known what became of it. `docs/reference/errors.md` has every way in which that can end.
+/// Retries a transaction until its outcome is known. `docs/reference/errors.md` lists the possible endings.
 extension AgentClient {
     func transact(_ statements: [Statement], _ options: ExecuteOptions) async throws(AgentClientError) -> TransactionReply {
         let ownKey = options.idempotencyKey
@@ -11,12 +11,12 @@ extension AgentClient {
         let call = AgentCall.execute(statements, options, blobs: .base64)
         let request = try call.request.get()
         let patience = options.patience(for: statements.count, atLeast: timeout)
-        // A key of the program's may have been sent before, and only the agent that got it then knows.
+        // The caller's own key may have been sent before, and only the agent that received it knows it.
         var attempts = Attempts(self, beginningWith: ownKey == nil ? nil : 0, retries: options.retries, patience: patience)
         attempts.isPinned = ownKey != nil
         var doubt: AgentClientError?
         if let ownKey, agents.isInDoubt(ownKey) {
-            doubt = .broken(request: place(of: request, at: 0), reason: "an earlier call with this key has had no answer")
+            doubt = .broken(request: place(of: request, at: 0), reason: "an earlier call with this key got no response")
         }
         while true {
             var isVerdict = false
@@ -27,7 +27,7 @@ extension AgentClient {
                 guard !options.acceptsLostRows, reply.results.contains(where: \.areRowsLost) else { return reply }
                 throw .lost(
                     request: place(of: request, at: attempts.agent),
-                    reason: "its first answer was lost, and it had returned more rows than an agent keeps")
+                    reason: "the first response was lost, and the transaction returned more rows than an agent keeps")
             } catch {
                 switch error {
                 case .broken:
@@ -35,7 +35,7 @@ extension AgentClient {
                     (doubt, attempts.isPinned) = (doubt ?? error, true)
                     if let ownKey { agents.note(ownKey, isInDoubt: true) }
                 case .cancelled:
-                    // It may have been on its way.
+                    // The request may already have been sent.
                     if let ownKey { agents.note(ownKey, isInDoubt: true) }
                     throw error
                 case .lost: throw error
@@ -52,9 +52,9 @@ extension AgentClient {
         }
     }
 
-    /// Whatever leaves open whether it ran is `broken`.
+    /// Sends one attempt. Any failure that leaves the outcome unknown is thrown as `broken`.
     ///
-    /// - Parameter isVerdict: of a refusal: the agent has looked for the key, so no earlier attempt is committed either.
+    /// - Parameter isVerdict: set if the agent looked up the key before it failed, which proves that no earlier attempt committed either.
     private func attempt(
         _ request: AgentRequest, _ call: AgentCall<TransactionReply>, at agent: Int, patience: Duration, _ isVerdict: inout Bool
     ) async throws(AgentClientError) -> TransactionReply {
@@ -71,18 +71,19 @@ extension AgentClient {
             return try call.read(head, body, place)
         } catch {
             guard case .malformed(let request, let reason) = error else { throw error }
-            throw .broken(request: request, reason: "this is no answer of an agent: \(reason)")
+            throw .broken(request: request, reason: "the response is not from an agent: \(reason)")
         }
     }
 
     private enum Meaning {
-        /// Of this attempt. It says nothing of earlier ones.
+        /// This attempt did not run. Earlier attempts may have.
         case notRun
         case verdict
         case open(reason: String)
     }
 
-    /// Of an answer with another status than 200. Proxies answer with any from 500 on for requests that they have passed on.
+    /// Classifies a response whose status is not 200. A proxy may return any status from 500 up for a request that it has already
+    /// forwarded.
     private static func meaning(_ head: ClientResponseHead, _ body: [UInt8]) -> Meaning {
         guard let code = head.errorCode else { return meaningWithoutCode(head.status, body) }
         let answer = try? JSONValue(json: body)
@@ -99,7 +100,7 @@ extension AgentClient {
     private static func meaningWithoutCode(_ status: Int, _ body: [UInt8]) -> Meaning {
         let answer = try? JSONValue(json: body)
         if [422, 500, 503].contains(status), let reason = answer?["results"]?.array?.first?["error"]?.string {
-            // The words are for former builds, which have no codes.
+            // Older agents send no code header, so their messages decide.
             let code = answer?["code"]?.string
             if code == "outcome_unknown"
                 || ["rusqlite: disk I/O error", "the answer under the idempotency key"].contains(where: reason.hasPrefix)
@@ -110,6 +111,6 @@ extension AgentClient {
             return status == 422 || status == 500 && (code == "statement_failed" || isOfStatement) ? .verdict : .notRun
         }
         let isShed = status == 503 && (body.starts(with: "max concurrency".utf8) || body.starts(with: "too many".utf8))
-        return isShed || (300..<500).contains(status) ? .notRun : .open(reason: "something between here and the agent answered \(status)")
+        return isShed || (300..<500).contains(status) ? .notRun : .open(reason: "a proxy responded with status \(status)")
     }
 }

@@ -1,30 +1,30 @@
 import PatinaIO
 
-/// The agents of a client, and what it has learnt of them. Its copies share this.
+/// A client's agents and what it has learned about them. Copies of the client share one pool.
 final class Agents: Sendable {
-    /// Requests of each kind that wait for their answers at once: half of what an agent takes.
+    /// The maximum number of concurrent reads, and of writes: half of an agent's limit.
     static let requestsAtOnce = 64
 
-    /// Keys that are remembered as being in doubt. The oldest go first.
+    /// The number of keys with an unknown outcome that are remembered. The oldest are dropped first.
     static let mostDoubts = 10_000
 
     /// At least one.
     let urls: [AgentURL]
-    /// Apart, so that transactions that wait for other nodes keep no query waiting.
+    /// Separate limits, so that transactions that wait for other nodes do not block queries.
     let reads = Turnstile(requestsAtOnce)
     let writes = Turnstile(requestsAtOnce)
     private let known = Monitor((preferred: 0, untyped: Set<Int>(), tlsMismatches: Set<Int>()))
-    /// Each key with its place in the order in which they came.
+    /// Each key with its insertion order.
     private let doubts = Monitor((count: 0, keys: [String: Int]()))
 
     init(_ urls: [AgentURL]) { self.urls = urls }
 
-    /// The one that has answered last: a program reads what it wrote as long as that one is there.
+    /// The agent that responded last. Staying with it lets the application read its own writes.
     var preferred: Int { known.withLock { $0.preferred } }
 
     func prefer(_ agent: Int) { known.withLock { $0.preferred = agent } }
 
-    /// False for one that has refused blobs in base64, and has taken them as numbers.
+    /// False for an agent that rejected base64 blobs and accepted them as numbers.
     func takesTyped(_ agent: Int) -> Bool { known.withLock { !$0.untyped.contains(agent) } }
 
     func noteUntyped(_ agent: Int) { known.withLock { _ = $0.untyped.insert(agent) } }
@@ -36,7 +36,7 @@ final class Agents: Sendable {
         known.withLock { if isTLSMismatch { $0.tlsMismatches.insert(agent) } else { $0.tlsMismatches.remove(agent) } }
     }
 
-    /// Whether a transaction under this key of the program's may have run, and no answer has said since what became of it.
+    /// Whether a transaction with the caller's key may have run, and no later response has settled it.
     func isInDoubt(_ key: String) -> Bool { doubts.withLock { $0.keys[key] != nil } }
 
     func note(_ key: String, isInDoubt: Bool) {
@@ -49,13 +49,13 @@ final class Agents: Sendable {
     }
 }
 
-/// Lets so many in at once, and the others in the order in which they came.
+/// An async semaphore that limits concurrent requests and admits waiters in FIFO order.
 final class Turnstile: Sendable {
     private let state: Monitor<(free: Int, waiting: ArraySlice<OneShot<Void>>)>
 
     init(_ places: Int) { state = Monitor((places, [])) }
 
-    /// False when the time is over or the task is cancelled first. Who got in has to `leave`.
+    /// Returns false on timeout or cancellation. After true, the caller must call `leave`.
     func enter(within patience: Duration) async -> Bool {
         let turn: OneShot<Void>? = state.withLock { state in
             guard state.free == 0 else {

@@ -1,8 +1,8 @@
-/// Where a request goes next, and when: to each agent in turn, with a pause after each round.
+/// The retry state of one request. It tries each agent in turn and backs off after each round.
 struct Attempts: Sendable {
-    /// Whom the next attempt asks.
+    /// The agent for the next attempt.
     private(set) var agent: Int
-    /// Only that one can answer from now on: it has the key of a transaction, or the place in a stream.
+    /// Only the current agent may be used, because it holds the transaction's key or the stream's position.
     var isPinned = false
 
     private let client: AgentClient
@@ -13,8 +13,8 @@ struct Attempts: Sendable {
     private var isWorthAnotherRound = false
 
     /// - Parameters:
-    ///   - retries: rounds after the first.
-    ///   - patience: no round begins after so long.
+    ///   - retries: the number of rounds after the first.
+    ///   - timeLimit: no round starts after this time.
     init(_ client: AgentClient, beginningWith agent: Int? = nil, retries: Int, patience: Duration) {
         self.client = client
         self.agent = agent ?? client.agents.preferred
@@ -22,7 +22,7 @@ struct Attempts: Sendable {
         deadline = .now + patience
     }
 
-    /// Waits until the next attempt may begin; false when there is none.
+    /// Waits until the next attempt may start. Returns false if there is none.
     mutating func goOn(after error: AgentClientError) async throws(AgentClientError) -> Bool {
         guard error.isTemporary else { return false }
         let count = client.agents.urls.count
@@ -31,14 +31,14 @@ struct Attempts: Sendable {
         isWorthAnotherRound = isWorthAnotherRound || !isPermanent
         if !isPinned { agent = (agent + 1) % count }
         guard isPinned || askedInRound >= count else {
-            client.log?("\(error); the next agent is asked")
+            client.log?("\(error); trying the next agent")
             return true
         }
         rounds += 1
         guard isWorthAnotherRound, rounds <= retries, .now < deadline else { return false }
         (askedInRound, isWorthAnotherRound) = (0, false)
         let pause = client.reconnect.pause(before: rounds, random: .random(in: 0...1))
-        client.log?("\(error); asking again in \(pause)")
+        client.log?("\(error); retrying in \(pause)")
         do { try await Task.sleep(for: pause) } catch { throw .cancelled }
         return true
     }

@@ -1,13 +1,13 @@
 import PatinaCore
 import PatinaJSON
 
-/// What happened to any row of any table. To go on in a later run, keep the `id` of the last event.
+/// An event of the change feed. To resume in a later process, keep the `id` of the last event.
 public enum ChangeEvent: Hashable, Sendable {
-    /// From here on all is told. Read the tables now: what was changed before is not told. `reason` says why the stream begins anew; nil at
-    /// first.
+    /// The feed is complete from here on. Read the tables now, because earlier changes are not sent. `reason` says why the feed restarted,
+    /// and is nil the first time.
     case begin(id: UInt64, reason: String?)
     case change(ReplicatedChange)
-    /// Changes of these tables are not there any more: read them again.
+    /// Changes to these tables are no longer available. Read the tables again.
     case missing(id: UInt64, tables: [String])
 
     public var id: UInt64 {
@@ -18,7 +18,7 @@ public enum ChangeEvent: Hashable, Sendable {
     }
 }
 
-/// A change of a replicated row, whoever made it.
+/// A change to a replicated row, made on any node.
 public struct ReplicatedChange: Hashable, Sendable {
     public var id: UInt64
     /// The `id` of the last change that was committed together with this one.
@@ -29,7 +29,7 @@ public struct ReplicatedChange: Hashable, Sendable {
     public var old: ResultRow?
     /// Nil for a row that was deleted.
     public var new: ResultRow?
-    /// The node that made the change, and the version that it gave it; nil for what a node did by itself.
+    /// The node that made the change, and its version number there. Nil for the node's own internal changes.
     public var actor: ActorID?
     public var version: UInt64?
 
@@ -74,7 +74,7 @@ public struct ReplicatedChange: Hashable, Sendable {
     }
 }
 
-/// All changes, and how to go on behind the last one.
+/// Tracks the position in the change feed, for resuming.
 struct ChangeCursor: StreamCursor {
     private var last: UInt64?
     private let tables: [String]
@@ -101,7 +101,7 @@ struct ChangeCursor: StreamCursor {
     mutating func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> ChangeEvent? {
         switch line {
         case .position(let id):
-            // Later ones only say how far the agent is.
+            // Later position lines only advance the cursor.
             defer { last = id }
             return last == nil ? .begin(id: id, reason: reason) : nil
         case .rowChange(let change):
@@ -111,7 +111,7 @@ struct ChangeCursor: StreamCursor {
             last = id
             return .missing(id: id, tables: tables)
         case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
-        default: throw .malformed(request: place, reason: "its lines are not those of the feed of changes")
+        default: throw .malformed(request: place, reason: "the response is not a change feed")
         }
     }
 

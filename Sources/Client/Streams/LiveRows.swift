@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The rows of a query, and all of them again whenever they change. Has no end but an error.
+/// Yields the complete result of a query, and again whenever it changes. The sequence ends only with an error.
 public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
     public typealias Element = [Row]
     public typealias Failure = AgentClientError
@@ -23,7 +23,7 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
             self.decode = decode
         }
 
-        /// Waits until the rows are others.
+        /// Waits until the result changes.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> [Row]? {
             while let events = try await follower.next() {
                 for event in events { try take(event) }
@@ -32,7 +32,8 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
             return nil
         }
 
-        /// As above; nil when they are not in that time. The stream goes on, which it does not after its task was cancelled.
+        /// Like `next`, but returns nil if the result does not change in time. The stream continues afterwards, unlike after a task
+        /// cancellation.
         public mutating func next(
             within patience: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> [Row]? {
@@ -57,7 +58,7 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
     }
 }
 
-/// Rows in the order of their ids, which is the order in which they came.
+/// Rows sorted by id, which is their order of arrival.
 struct RowsByID<Row: Sendable>: Sendable {
     private(set) var rows: [Row] = []
     private var ids: [UInt64] = []
@@ -79,7 +80,7 @@ struct RowsByID<Row: Sendable>: Sendable {
         rows.remove(at: place)
     }
 
-    /// Where an id is, or would be.
+    /// The index at which the id is or would be.
     private func place(of id: UInt64) -> Int {
         var range = 0..<ids.count
         while !range.isEmpty {

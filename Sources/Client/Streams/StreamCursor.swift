@@ -1,26 +1,26 @@
 import PatinaCore
 
-/// What `StreamFollower` needs to know of a kind of stream. It remembers where the stream is, and does no IO.
+/// The protocol logic of one kind of stream, for `ReconnectingStream`. It tracks the position and does no I/O.
 protocol StreamCursor<Event>: Sendable {
     associatedtype Event: Sendable
 
-    /// Programs keep its places for a later run, and are not told whose they are: so they are always those of the first agent.
+    /// True if applications store positions for later runs. A position does not name its agent, so it must always be the first agent's.
     var staysWithFirstAgent: Bool { get }
 
-    /// Asks for what comes next. Throws `lost` when there is no way to go on.
+    /// The request that starts or resumes the stream. Throws `lost` if it cannot resume.
     func next() throws(AgentClientError) -> StreamCall
 
-    /// The answer has begun.
+    /// Called when the response has started.
     ///
-    /// - Parameter id: the agent's name of the subscription.
+    /// - Parameter id: the agent's id for the subscription.
     mutating func opened(id: String?) -> Event?
 
-    /// Takes a line, and gives what the program hears of it. Throws `lost` when something was missed.
+    /// Consumes a line and returns the event for the application, if any. Throws `lost` if something was missed.
     ///
     /// - Parameter place: names the request in errors.
     mutating func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> Event?
 
-    /// Forgets where it was, so that `next` begins anew.
+    /// Forgets the position, so that `next` starts over.
     mutating func restart(because reason: String)
 }
 
@@ -30,6 +30,6 @@ extension StreamCursor {
 
 struct StreamCall: Hashable, Sendable {
     var request: AgentRequest
-    /// The status that says: cannot go on there. Nil when the stream begins.
+    /// The status that means that the stream cannot resume. Nil for a new stream.
     var lostStatus: Int?
 }

@@ -2,32 +2,32 @@ import PatinaCore
 import PatinaIO
 import PatinaWeb
 
-/// Reads a stream, and connects again when it breaks.
+/// Reads a stream and reconnects when it breaks.
 struct StreamFollower<Event: Sendable>: Sendable {
-    /// Failures in a row after which a stream that may begin anew does so at the next agent.
+    /// After this many consecutive failures, a restartable stream moves to the next agent.
     private static var failuresAtOneAgent: Int { 3 }
 
     private let client: AgentClient
     private var cursor: any StreamCursor<Event>
     private let restarts: Bool
     private var answer: (response: AsyncResponse, place: String)?
-    /// Stands behind events that were given out.
+    /// An error to throw after the preceding events have been delivered.
     private var delayed: AgentClientError?
-    /// Where it has begun: places in a stream are one agent's.
+    /// The agent at which the stream started. Positions are local to one agent.
     private var agent: Int?
     private var isBroken = false
     private var reading: Reading?
     private var failures = 0
     private var isOver = false
 
-    /// - Parameter restarts: begins anew when the agent cannot go on where the stream was, in place of throwing `lost`.
+    /// - Parameter restarts: start over instead of throwing `lost` when the agent cannot resume.
     init(client: AgentClient, cursor: any StreamCursor<Event>, restarts: Bool) {
         self.client = client
         self.cursor = cursor
         self.restarts = restarts
     }
 
-    /// A read that goes on while nobody waits for it, and ends with the last who might.
+    /// A read that continues after its caller has timed out. It is cancelled when the last reference goes.
     private final class Reading: Sendable {
         let done = OneShot<(StreamFollower, Result<[Event]?, AgentClientError>)>()
         private let task: Task<Void, Never>
@@ -47,9 +47,9 @@ struct StreamFollower<Event: Sendable>: Sendable {
         deinit { task.cancel() }
     }
 
-    /// As `next`, but none when nothing has come within `patience`; nothing is lost by that.
+    /// Like `next`, but returns no events if none arrive in time. No event is lost.
     mutating func next(within patience: Duration) async throws(AgentClientError) -> [Event] {
-        guard !isOver else { throw .misuse("the stream has ended with an error: begin another") }
+        guard !isOver else { throw .misuse("the stream has ended with an error: start a new one") }
         let reading = reading ?? Reading(self)
         self.reading = reading
         return try take(await reading.done.wait(atMost: patience)) ?? []
@@ -65,7 +65,7 @@ struct StreamFollower<Event: Sendable>: Sendable {
         throw .cancelled
     }
 
-    /// The next events, at least one, which came together; nil after an error.
+    /// The next batch of at least one event. Nil after an error was thrown.
     mutating func next() async throws(AgentClientError) -> [Event]? {
         if let reading { return try take(await reading.done.wait()) }
         while !isOver {
@@ -111,19 +111,19 @@ struct StreamFollower<Event: Sendable>: Sendable {
             try await begin(call)
         }
         guard let response = answer?.response else { return [] }
-        // Former builds and Corrosion may be silent for good.
+        // Older releases and Corrosion send no heartbeats.
         response.limitSilence(to: response.head.value(of: "patina-heartbeat") == nil ? nil : .seconds(3 * seconds))
-        // To be let in where it was is progress, even if nothing happens there for hours.
+        // A successful resume counts as progress, even if no event follows for hours.
         if call.lostStatus != nil { failures = 0 }
         if isBroken {
             isBroken = false
-            client.log?("\(answer?.place ?? ""): the stream is back")
+            client.log?("\(answer?.place ?? ""): the stream has reconnected")
             client.onResume?()
         }
         return cursor.opened(id: response.head.value(of: "corro-query-id")).map { [$0] } ?? []
     }
 
-    /// Waits for an agent that is starting, but not as long as for one that was there.
+    /// Retries for an agent that is starting, but for less time than after a disconnect.
     private mutating func begin(_ call: StreamCall) async throws(AgentClientError) {
         let isPinned = cursor.staysWithFirstAgent
         var attempts = Attempts(client, beginningWith: isPinned ? 0 : nil, retries: client.retries, patience: client.timeout)
@@ -146,7 +146,7 @@ struct StreamFollower<Event: Sendable>: Sendable {
             let count = client.agents.urls.count
             if restarts, count > 1, !cursor.staysWithFirstAgent, (failures + 1) % Self.failuresAtOneAgent == 0 {
                 self.agent = (agent + 1) % count
-                cursor.restart(because: "\(client.agents.urls[agent]) does not answer, and another agent goes on")
+                cursor.restart(because: "\(client.agents.urls[agent]) does not respond, so the stream moved to another agent")
             }
         } else {
             isOver = true
@@ -159,7 +159,7 @@ struct StreamFollower<Event: Sendable>: Sendable {
             throw error
         }
         let pause = client.reconnect.pause(before: failures, random: .random(in: 0...1))
-        client.log?("\(error); the stream is tried again in \(pause)")
+        client.log?("\(error); reconnecting in \(pause)")
         client.onReconnect?(error, pause)
         do {
             try await Task.sleep(for: pause)
@@ -170,7 +170,7 @@ struct StreamFollower<Event: Sendable>: Sendable {
     }
 }
 
-/// The events of a stream that goes on by itself after a break. Each iteration is a stream of its own; leaving the loop closes it.
+/// A stream of events that reconnects automatically. Each iteration opens its own stream, and leaving the loop closes it.
 public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
     public typealias Element = Event
     public typealias Failure = AgentClientError
@@ -189,13 +189,13 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
 
         fileprivate init(follower: StreamFollower<Event>) { self.follower = follower }
 
-        /// Waits for the next event. A stream has no end but an error.
+        /// Waits for the next event. The stream ends only with an error.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> Event? {
             if events.isEmpty { events = try await follower.next()?[...] ?? [] }
             return events.popFirst()
         }
 
-        /// The next event; nil when none has come in that time. The stream goes on, which it does not after its task was cancelled.
+        /// The next event, or nil if none arrives in time. The stream continues afterwards, unlike after a task cancellation.
         public mutating func next(
             within patience: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> Event? {

@@ -1,28 +1,28 @@
 import PatinaCore
 
-/// What a subscription tells. Rows keep their `id` as long as they are in the result.
+/// An event of a subscription. A row keeps its `id` while it is in the result.
 public enum SubscriptionEvent: Hashable, Sendable {
-    /// A result begins, and what was known of an earlier one is void. `reason` says why there was an earlier one; nil at first.
+    /// A new result starts; discard any earlier one. `reason` says why the subscription restarted, and is nil the first time.
     case begin(columns: [String], reason: String?)
     case row(id: UInt64, ResultRow)
-    /// All rows have been told; changes follow.
+    /// All initial rows have been sent, and changes follow.
     case ready
     case insert(id: UInt64, ResultRow)
     case update(id: UInt64, ResultRow)
-    /// With what the row was.
+    /// With the row's last values.
     case delete(id: UInt64, ResultRow)
 }
 
-/// The rows of a query and their changes, and how to go on behind the last one.
+/// Tracks the position in a subscription, for resuming.
 struct SubscriptionCursor: StreamCursor {
     private let statement: Statement
     private var id: String?
-    /// The last change that was told; nil until all rows were.
+    /// The last change that was delivered. Nil until the initial rows are complete.
     private var change: UInt64?
     /// Nil until the result has begun.
     private var columns: [String]?
     private var reason: String?
-    /// Names the last request whose lines came.
+    /// The name of the request that produced the last line.
     private var place = ""
 
     init(_ statement: Statement) { self.statement = statement }
@@ -30,7 +30,7 @@ struct SubscriptionCursor: StreamCursor {
     func next() throws(AgentClientError) -> StreamCall {
         let beginning = AgentRequest.post("/v1/subscriptions", body: try statement.json())
         guard columns != nil else { return StreamCall(request: beginning) }
-        guard let id, let change else { throw .lost(request: place, reason: "the connection broke before all rows had come") }
+        guard let id, let change else { throw .lost(request: place, reason: "the connection broke before all rows had arrived") }
         // Without `skip_rows`, `from=0` would mean: from the beginning, with all rows.
         return StreamCall(request: .get("/v1/subscriptions/\(id)", ["from=\(change)", "skip_rows=true"]), lostStatus: 404)
     }
@@ -63,7 +63,7 @@ struct SubscriptionCursor: StreamCursor {
             return .ready
         default: break
         }
-        throw .malformed(request: place, reason: "its lines are not those of a subscription")
+        throw .malformed(request: place, reason: "the response is not a subscription")
     }
 
     mutating func restart(because reason: String) {

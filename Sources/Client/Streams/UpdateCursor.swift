@@ -1,15 +1,15 @@
 import PatinaCore
 
-/// Which row of a table was written or deleted, by its primary key.
+/// Identifies a written or deleted row by its primary key.
 public enum UpdateEvent: Hashable, Sendable {
-    /// From here on all is told. Read the table now: what was changed before is not told, and neither what was during a break. `reason`
-    /// says which; nil at first.
+    /// The stream is complete from here on. Read the table now, because changes before this or during a disconnect are not sent. `reason`
+    /// says why the stream restarted, and is nil the first time.
     case begin(reason: String?)
     case update(key: [Value])
     case delete(key: [Value])
 }
 
-/// Keys have no history, so that each connection begins anew.
+/// The cursor for table updates. They have no history, so each connection starts over.
 struct UpdateCursor: StreamCursor {
     let table: String
     private var reason: String?
@@ -28,7 +28,7 @@ struct UpdateCursor: StreamCursor {
         case .notice(.delete, let key): return .delete(key: key)
         case .notice(_, let key): return .update(key: key)
         case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)
-        default: throw .malformed(request: place, reason: "its lines are not those of a table's updates")
+        default: throw .malformed(request: place, reason: "the response is not a stream of table updates")
         }
     }
 

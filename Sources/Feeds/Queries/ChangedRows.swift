@@ -1,26 +1,26 @@
 import PatinaCore
 import PatinaStore
 
-/// The rows that some commits changed, and the tables of the evaluating connection in which SQL finds them.
+/// The rows that a batch of commits changed. It can load them into temporary tables, where a plan's SQL reads them.
 struct ChangedRows {
-    /// A row as it was and as it is, or may have been.
+    /// A row's old and new values.
     typealias Row = CommittedChanges.Row
 
     struct Table {
         var table: CommittedChanges.Table
         var rows: [Row] = []
-        /// They are in the connection's table.
+        /// The rows are in the temporary table.
         var isLoaded = false
     }
 
     private(set) var tables: [Table] = []
-    /// Tables of which rows may be missing here.
+    /// The tables whose rows may be incomplete here.
     private(set) var incomplete: Set<String> = []
     private(set) var changesSchema = false
-    /// Of those, the ones whose rows nobody noted.
+    /// Those of the incomplete tables for which the store did not record the rows.
     private var unnoted: Set<String> = []
 
-    /// Rows of a table from which on its queries run whole: to look for the partitions of so many costs more.
+    /// Above this many changed rows in a table, a full run of its queries is cheaper than finding the affected partitions.
     static let rowLimit = 2_000
 
     init(_ commits: [CommittedChanges]) {
@@ -49,11 +49,11 @@ struct ChangedRows {
 
     func changes(_ table: String) -> Bool { incomplete.contains(table) || tables.contains { $0.table.name == table } }
 
-    /// The rows of a table of which one of some columns changed; nil for all columns.
+    /// The rows of a table in which any of `columns` changed. Nil means all columns.
     func rows(of table: String, changing columns: [Int]?, _ schema: QueryTable) -> [Row] {
         guard let changed = tables.first(where: { $0.table.name == table }) else { return [] }
         guard let columns else { return changed.rows }
-        // Columns are numbered in the table as declared, and here without those that are generated.
+        // `columns` counts declared columns, but changed rows omit generated ones.
         let places = columns.compactMap { column in changed.table.columns.firstIndex { $0 == schema.columns[column].name } }
         return changed.rows.filter { row in
             guard let before = row.before, let after = row.after else { return true }
@@ -61,7 +61,7 @@ struct ChangedRows {
         }
     }
 
-    /// Lets SQL find the rows of a table, as `QueryPlan.changedTable` names it. False when that is not possible: then some are missing.
+    /// Loads a table's changed rows into `QueryPlan.changedTable`. Returns false if they are incomplete or cannot be loaded.
     mutating func load(_ name: String, _ connection: Connection, withFormerRows: Bool = true) -> Bool {
         guard let index = tables.firstIndex(where: { $0.table.name == name }), !tables[index].isLoaded else {
             return !incomplete.contains(name)

@@ -1,25 +1,25 @@
 import PatinaCore
 import PatinaStore
 
-/// Runs the statements of plans, on a connection that has the changed rows and the touched keys beside the database.
+/// Runs the SQL of query plans, on a connection with temporary tables for changed rows and affected keys.
 ///
-/// SQLite evaluates everything: there is no second opinion on what a query means.
+/// SQLite evaluates everything, so Patina never has its own interpretation of a query.
 final class Evaluator {
     let connection: EvaluationConnection
     private(set) var schema = FollowedSchema(tables: [], views: [:], aggregates: [])
-    /// Tables that have their companions.
+    /// The tables whose temporary tables exist.
     private var prepared: Set<String> = []
-    /// Tables whose touched keys may still be there, because a statement of ours failed.
+    /// The tables whose affected keys may be left over from a failed statement.
     private var needsEmptying: Set<String> = []
-    /// Statements that plans keep compiled, and the bytes of their texts.
+    /// The number of prepared statements that plans hold, and the size of their SQL.
     private var compiled = 0
     private var compiledBytes = 0
-    /// Set by tests alone.
+    /// Set only by tests.
     var mutant: EvaluationMutant?
-    /// Steps of SQLite's machine in the last run.
+    /// The number of SQLite VM steps in the last run.
     private(set) var work = 0
 
-    /// Compiled statements that are kept, each of some kilobytes, and bytes of their texts. Beyond either all are let go.
+    /// Limits on cached prepared statements (a few kilobytes each) and on their SQL. Exceeding either clears the cache.
     static let statementLimit = 4_096
     static let textLimit = 8 << 20
 
@@ -30,7 +30,7 @@ final class Evaluator {
 
     func reloadSchema() throws(StoreError) {
         for table in prepared.sorted() {
-            // Either may be gone already, when this failed before.
+            // Either table may be gone already if an earlier attempt failed.
             try connection.connection.execute("DROP TABLE IF EXISTS \(QueryPlan.changedTable(table))")
             try connection.connection.execute("DROP TABLE IF EXISTS \(QueryPlan.touchedTable(table))")
         }
@@ -39,7 +39,7 @@ final class Evaluator {
         schema = FollowedSchema(tables: try connection.tables(), views: try connection.views(), aggregates: try connection.aggregates())
     }
 
-    /// Makes a plan for a query, and falls back on plain runs where SQLite does not take what the plan needs.
+    /// Plans a query. Falls back to full runs if SQLite rejects the rewritten statements.
     func plan(_ query: EvaluationConnection.Query) throws(StoreError) -> QueryPlan {
         let plan = QueryPlan(query, schema, mutant: mutant)
         for table in plan.tables { try prepare(table) }
@@ -58,17 +58,17 @@ final class Evaluator {
         return plan
     }
 
-    /// Makes the tables in which SQL finds a table's changed rows and touched keys.
+    /// Creates the temporary tables for a table's changed rows and affected keys.
     private func prepare(_ name: String) throws(StoreError) {
         guard !prepared.contains(name), let table = schema.table(named: name) else { return }
         let connection = connection.connection
         let columns = table.columns.map(\.definition).joined(separator: ", ")
         let key = table.key.map { table.columns[$0].definition }.joined(separator: ", ")
         for (companion, definitions) in [(QueryPlan.changedTable(name), columns), (QueryPlan.touchedTable(name), key)] {
-            // What a type does to values, ANY above all, depends on this word.
+            // STRICT changes how column types treat values, especially ANY.
             try connection.execute("DROP TABLE IF EXISTS \(companion)")
             try connection.execute("CREATE TABLE \(companion) (\(definitions))\(table.isStrict ? " STRICT" : "")")
-            // SQLite takes a table for a large one of which it knows nothing, and reads the other side of a join whole.
+            // Without statistics, SQLite assumes a large table and scans the other side of a join.
             for _ in 0..<4 { try connection.execute("INSERT INTO \(companion) DEFAULT VALUES") }
             try connection.execute("ANALYZE \(companion)")
             try connection.execute("DELETE FROM \(companion)")
@@ -88,7 +88,7 @@ final class Evaluator {
         return statement
     }
 
-    /// True when so many statements are compiled that their plans should let them go.
+    /// True if the statement cache should be cleared.
     var isCrowded: Bool { compiled > Self.statementLimit || compiledBytes > Self.textLimit }
     func forgetStatements(of plans: [QueryPlan]) {
         for plan in plans { plan.statements = PlanStatements() }
@@ -97,29 +97,29 @@ final class Evaluator {
 
     // MARK: Runs
 
-    /// What one run may take on the thread that all queries share.
+    /// The limits for one run on the shared subscription thread.
     struct Bound {
-        /// Steps of SQLite's machine.
+        /// SQLite VM steps.
         var steps: Int
-        /// Asked again and again; true ends the run.
+        /// Polled during the run. Returning true interrupts it.
         var isOver: (() -> Bool)?
-        /// Bytes of rows.
+        /// The maximum size of the rows.
         var bytes: Int
     }
 
-    /// The whole result. Throws `StoreError.interrupted` beyond the bound.
+    /// Computes the full result. Throws `StoreError.interrupted` if it exceeds the bound.
     func run(_ plan: QueryPlan, _ parameters: [Value], _ bound: Bound) throws(StoreError) -> [FoundRow] {
         try run(try statement(plan, \.whole) { plan.wholeSQL }, plan, parameters, bound)
     }
 
-    /// The result's rows in some partitions.
+    /// Computes the result's rows in the given partitions.
     func run(_ plan: QueryPlan, _ parameters: [Value], partitions: [[UInt8]], _ bound: Bound) throws(StoreError) -> [FoundRow] {
-        guard let table = plan.partitionTable else { preconditionFailure("a result that is not cut has no partitions") }
+        guard let table = plan.partitionTable else { preconditionFailure("an unpartitioned result has no partitions") }
         let touched = QueryPlan.touchedTable(table.name)
         let places = table.key.indices.map { "?\($0 + 1)" }.joined(separator: ", ")
         let insert = try connection.connection.statement("INSERT INTO \(touched) VALUES (\(places))")
         let empty = try connection.connection.statement("DELETE FROM \(touched)")
-        // Keys that stay behind would give rows that nobody takes for old ones.
+        // Leftover keys would return rows that look like new ones.
         if needsEmptying.contains(table.name) { try empty.run() }
         needsEmptying.insert(table.name)
         let result: Result<[FoundRow], StoreError>
@@ -157,7 +157,7 @@ final class Evaluator {
         }
     }
 
-    /// The partitions that the changed rows of one table may touch; nil: all.
+    /// The partitions that one table's changed rows may affect. Nil means all.
     func touched(by step: Int, _ plan: QueryPlan, _ parameters: [Value], _ bound: Bound) throws(StoreError) -> [[UInt8]]? {
         guard let sql = plan.steps[step].sql, let keys = schema.table(named: plan.steps[0].table)?.key.count else { return nil }
         let statement: PreparedStatement
@@ -184,7 +184,7 @@ final class Evaluator {
     }
 
     private func bind(_ parameters: [Value], to statement: PreparedStatement) throws(StoreError) {
-        // A part of a query need not have all of them.
+        // A rewritten part of a query may use only some of the parameters.
         for offset in 0..<min(parameters.count, statement.parameterCount) { try statement.bind(Int32(offset + 1), parameters[offset]) }
     }
 }

@@ -1,26 +1,26 @@
 import PatinaCore
 import PatinaStore
 
-/// A followed query that runs whole on a thread and a connection of its own, because it takes too long for the thread of all others.
+/// A full run of a subscribed query on its own thread and connection, because it is too slow for the shared thread.
 ///
-/// It sees the database a little later than the turn that asked for it. That does no harm: what was committed in between touches the query
-/// once more, and a run that finds nothing new tells nobody.
+/// It sees a slightly newer snapshot than the turn that requested it. That is harmless: the intervening commits mark the query again, and a
+/// run that finds no difference sends nothing.
 public struct LongRun: Sendable {
-    /// Names it in `Subscriptions.finish`.
+    /// Identifies the run in `Subscriptions.finish`.
     public let number: UInt64
-    /// It is ended when it takes longer.
+    /// The run is interrupted after this time.
     public let timeLimit: Duration
     let sql: String
     let parameters: [Value]
     let layout: RowLayout
-    /// The schema for which `sql` was written.
+    /// The schema version for which `sql` was written.
     let schema: Int64
-    /// Of the memory that all results have together.
+    /// Its reservation in the memory budget of all results.
     let share: ResultRoom.Share
 
-    /// Runs the query. Blocks.
+    /// Runs the query, blocking the calling thread.
     ///
-    /// - Parameter isOver: asked again and again; true when nobody wants the result any more, or when the time is over.
+    /// - Parameter isOver: polled during the run. Returns true if the run is cancelled or out of time.
     public func perform(on readers: ReaderSource, isOver: @escaping () -> Bool) -> LongRunResult {
         share.begin()
         do throws(StoreError) {
@@ -28,7 +28,7 @@ public struct LongRun: Sendable {
             defer { evaluation.close() }
             try evaluation.openSnapshot()
             defer { evaluation.closeSnapshot() }
-            // Columns may be others now. The next turn hears of that, too.
+            // The columns may have changed. The next turn sees the schema change too.
             guard try evaluation.schemaVersion() == schema else { return LongRunResult(outcome: .schemaChanged) }
             let statement = try evaluation.compile(sql)
             for offset in 0..<min(parameters.count, statement.parameterCount) { try statement.bind(Int32(offset + 1), parameters[offset]) }
@@ -44,7 +44,7 @@ public struct LongRun: Sendable {
     }
 }
 
-/// What came of a `LongRun`.
+/// The outcome of a `LongRun`.
 public struct LongRunResult: Sendable {
     enum Outcome {
         case found([FoundRow], ResultRoom.Share)
@@ -55,26 +55,26 @@ public struct LongRunResult: Sendable {
     let outcome: Outcome
 }
 
-/// Runs queries that take long, each on a thread of its own, a few at a time. The others wait.
+/// Executes slow queries on separate threads, a few at a time, and queues the rest.
 public protocol LongRuns: AnyObject, Sendable {
-    /// Runs the query; `Subscriptions.finish` is to be called then, on the thread that follows.
+    /// Runs the query, and then calls `Subscriptions.finish` on the subscription thread.
     func begin(_ run: LongRun)
 
-    /// Nobody wants the result any more. `finish` may be called all the same.
+    /// Cancels a run. `finish` may still be called for it.
     func cancel(_ number: UInt64)
 }
 
-/// Which columns of a run are the result's, and which are keys.
+/// Says which columns of a rewritten query are visible, and which are the appended keys.
 struct RowLayout {
-    /// Columns of the result.
+    /// The number of visible columns.
     var visible: Int
-    /// Those of the first table's key behind them, then those of the other tables' keys.
+    /// The number of key columns of the first table, and then of the other tables.
     var partition: Int
     var others: Int
 
-    /// Reads all rows of a statement whose parameters are bound.
+    /// Reads all rows of a bound statement.
     ///
-    /// - Parameter hasRoom: for so many bytes; who finds more is refused.
+    /// - Parameter hasRoom: whether that many bytes fit the budget. If not, the run fails.
     func rows(
         of statement: PreparedStatement, _ connection: EvaluationConnection, while hasRoom: (Int) -> Bool
     ) throws(StoreError) -> [FoundRow] {
@@ -88,14 +88,14 @@ struct RowLayout {
                 for column in (visible + partition)..<(visible + partition + others) { statement.appendValue(Int32(column), to: &row.key) }
                 bytes += row.cells.count + row.partition.count + row.key.count + FoundRow.overhead
                 guard hasRoom(bytes) else {
-                    throw .tooLarge(message: "the results of followed queries take too much memory with this one: ask for fewer rows")
+                    throw .tooLarge(message: "this query's result exceeds the memory for subscriptions: ask for fewer rows")
                 }
                 rows.append(row)
             }
         }
         guard !readsClock else {
             throw .statementRefused(
-                message: "the query depends on the time at which it runs, so it cannot be followed: compare with a parameter instead",
+                message: "cannot subscribe to a query that depends on the time at which it runs: compare with a parameter instead",
                 sql: "")
         }
         return rows

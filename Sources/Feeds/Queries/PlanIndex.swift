@@ -1,32 +1,32 @@
-/// What a step of a plan wants to know of changed rows.
+/// What a plan step needs to know about a table's changed rows.
 struct RouteQuestion: Hashable {
     var table: String
-    /// Rows count of which one of these has changed; nil: all.
+    /// Only rows in which one of these columns changed matter. Nil means all.
     var columns: [Int]?
-    /// The column whose values are wanted; nil: none.
+    /// The column whose values are needed, if any.
     var routed: Int?
 
     init(_ step: QueryPlan.Step) { (table, columns, routed) = (step.table, step.columns, step.route?.column) }
 }
 
-/// The plans in use, by their tables and by the values that their texts compare columns with: clients that write values into their
-/// queries have a plan each, and a turn should not have to look at all of them.
+/// Indexes the active plans by table and by the literals that they compare columns with. Clients that inline values get one plan each, and
+/// a turn must not have to visit all of them.
 struct PlanIndex {
-    /// Plans of one table that ask the same of its rows, and differ in the value that they want.
+    /// Plans on one table that filter on the same column and differ only in the value.
     private struct Group {
         var question: RouteQuestion
         var byValue: [RoutingValue: [QueryPlan]] = [:]
     }
 
-    /// In the order in which they were added.
+    /// In insertion order.
     private(set) var all: [QueryPlan] = []
     private var added = 0
     private var byTable: [(table: String, plans: [QueryPlan])] = []
     private var groups: [Group] = []
-    /// Those that are in no group.
+    /// The plans that belong to no group.
     private var others: [QueryPlan] = []
 
-    /// - Parameter plan: its steps do not change any more.
+    /// - Parameter plan: its steps must be final.
     mutating func add(_ plan: QueryPlan) {
         added += 1
         plan.number = added
@@ -39,7 +39,7 @@ struct PlanIndex {
         groups.removeAll { $0.byValue.isEmpty }
     }
 
-    /// Changes each list in which a plan belongs.
+    /// Applies `change` to every list that the plan belongs in.
     private mutating func change(_ plan: QueryPlan, _ change: (inout [QueryPlan]) -> Void) {
         change(&all)
         for table in plan.tables {
@@ -55,23 +55,23 @@ struct PlanIndex {
         if groups[place].byValue[value]?.isEmpty == true { groups[place].byValue[value] = nil }
     }
 
-    /// The value without which no row matters to a plan; nil when there is no such value.
+    /// The value that a row must have to affect the plan, if there is one.
     private static func wantedValue(_ plan: QueryPlan) -> RoutingValue? {
         guard plan.steps.count == 1, plan.opaqueTables.isEmpty, let route = plan.steps[0].route, case .value(let operand) = route.operand
         else { return nil }
         return RoutingValue(operand: operand, route.comparison)
     }
 
-    /// The tables of the plans that fulfil a condition.
+    /// The tables of the plans that satisfy the predicate.
     func tables(ofPlans isWanted: (QueryPlan) -> Bool) -> [String] { byTable.filter { $0.plans.contains(where: isWanted) }.map(\.table) }
 
-    /// At least the plans to which changed rows may matter, in the order of `all`.
+    /// A superset of the plans that the changed rows may affect, in the order of `all`.
     ///
-    /// - Parameter values: the answer to a question; nil when no row counts.
+    /// - Parameter values: the values of the routed column in the relevant rows, or nil if no row is relevant.
     func plans(concernedBy changed: ChangedRows, values: (RouteQuestion) -> Set<RoutingValue>?) -> [QueryPlan] {
         var found: [QueryPlan] = []
         for group in groups where changed.changes(group.question.table) {
-            // Rows that are not known may have any value.
+            // Unrecorded rows may have any value.
             if changed.incomplete.contains(group.question.table) { return all }
             // unordered: sorted below
             for value in values(group.question) ?? [] { found += group.byValue[value] ?? [] }

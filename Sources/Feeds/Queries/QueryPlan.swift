@@ -1,56 +1,55 @@
 import PatinaCore
 import PatinaStore
 
-/// How the result of a query is kept up to date: which changes touch it, and what is run then. Shared by all subscriptions whose queries
-/// differ in parameters alone.
+/// The incremental maintenance plan for a query: which changes affect its result, and which SQL to run then. Subscriptions whose queries
+/// differ only in parameters share a plan.
 ///
-/// A result is cut into partitions by the primary key of the first table, where each of its rows is made of one row of each table. A change
-/// then costs as much as the partitions that it touches. Any other result is one partition. `docs/internals/subscriptions.md` has the
-/// reasons.
+/// If each result row comes from one row of each table, the result is partitioned by the first table's primary key, and a change costs only
+/// as much as the partitions that it affects. Any other result is a single partition. `docs/internals/subscriptions.md` explains why.
 final class QueryPlan {
-    /// Finds the partitions that changed rows of one table, where it stands in FROM, may touch.
+    /// Finds the partitions that changed rows may affect, for one table in the FROM clause.
     struct Step {
         var table: String
-        /// Gives the partitions' keys; nil: all are touched.
+        /// Returns the partitions' keys. Nil means that all are affected.
         var sql: String?
-        /// The columns whose change matters, by their places; nil: all.
+        /// The indexes of the columns whose changes matter. Nil means all.
         var columns: [Int]?
-        /// Rows that do not fulfil it do not matter.
+        /// Only rows that satisfy this condition matter.
         var route: RoutingCondition?
     }
 
-    /// With its parameters numbered.
+    /// The query, with numbered parameters.
     let text: String
     /// The names of the result's columns.
     let columns: [String]
     /// Every table that the result may depend on.
     let tables: [String]
-    /// Those of which any change may touch any partition.
+    /// The tables in which any change may affect any partition.
     let opaqueTables: [String]
     private(set) var steps: [Step] = []
-    /// The table whose key cuts the result; nil: it is one partition.
+    /// The table whose key partitions the result. Nil for a single partition.
     private(set) var partitionTable: QueryTable?
-    /// Runs everything. Its columns are the result's, then the first table's key, then those of the others.
+    /// Computes the full result. Its columns are the visible ones, the first table's key and then the other tables' keys.
     private(set) var wholeSQL: String
-    /// As above, for the partitions whose keys were put aside.
+    /// The same, restricted to the partitions in `touchedTable`.
     private(set) var partialSQL = ""
-    /// Columns of the keys of all tables.
+    /// The number of key columns of all tables.
     private(set) var keyColumns = 0
-    /// SQLite takes this statement only if the query makes one row of many; nil when it is plain that it does not.
+    /// A statement that compiles only if the query aggregates. Nil if it clearly does not.
     private(set) var aggregateProbe: String?
 
-    /// Of what either gives.
+    /// The column layout of `wholeSQL` and `partialSQL`.
     var layout: RowLayout {
         let partition = partitionTable?.key.count ?? 0
         return RowLayout(visible: columns.count, partition: partition, others: keyColumns - partition)
     }
 
-    /// Greater for one that came later into the `PlanIndex`.
+    /// The insertion order in the `PlanIndex`.
     var number = 0
     var statements = PlanStatements()
-    /// Those that share the plan, in the order in which they came.
+    /// The subscriptions that share the plan, oldest first.
     var subscriptions: [Subscription] = []
-    /// For steps with a route by a parameter.
+    /// The subscriptions by parameter value, for each step that routes on a parameter.
     var routed: [Int: RoutedSubscriptions] = [:]
 
     /// - Parameter mutant: see `EvaluationMutant.keepsWholeFilter`.
@@ -71,9 +70,9 @@ final class QueryPlan {
         if shape.isRowByRow { cut(shape, text) }
     }
 
-    /// For a query that SQLite does not take in the form that its keys need, or that makes one row of many after all.
+    /// Disables partitioning, because SQLite rejects the rewritten query or the query turns out to aggregate.
     func runWhole() {
-        // Then any column may decide which row is shown.
+        // Any column may then decide which row is returned.
         for index in steps.indices { steps[index].columns = nil }
         wholeSQL = text
         partialSQL = ""
@@ -108,15 +107,15 @@ final class QueryPlan {
         }
     }
 
-    /// The tables up to a source are joined with the changed rows in its place. What stands further right does not matter: a row that
-    /// changes there has a step of its own.
+    /// Joins the tables up to one source, with the changed rows substituted for that source. Tables further right do not matter, because
+    /// their changes have their own steps.
     private static func step(_ index: Int, _ shape: SelectShape, _ text: QueryText, keepsFilter: Bool) -> Step {
         let source = shape.sources[index]
         var step = Step(table: source.table.name, columns: columns(of: source.table, shape, text))
         let own: UInt64 = 1 << UInt64(index)
         var included = own
         for other in 0..<index where !shape.sources[other].isOptional { included |= 1 << UInt64(other) }
-        // Optional tables only where a condition needs them: they take no row away.
+        // LEFT JOIN tables remove no rows, so they are included only if a condition needs them.
         var isGrowing = true
         while isGrowing {
             let before = included
@@ -125,7 +124,7 @@ final class QueryPlan {
             }
             isGrowing = included != before
         }
-        // A row that an optional table lacks shows NULL there, which may fulfil what the row itself does not.
+        // A missing row of a LEFT JOIN table shows as NULL, which may satisfy a condition that the row itself does not.
         let terms = shape.terms.filter { $0.sources & ~included == 0 && (keepsFilter || !(source.isOptional && $0.sources & own != 0)) }
         var conditions = terms.map { "(\(text.text($0.tokens)))" }
         var links = terms.map(\.sources)
@@ -146,7 +145,7 @@ final class QueryPlan {
         if !source.isOptional {
             step.route = terms.lazy.filter { $0.sources == own }.compactMap { RoutingCondition($0, source, text) }.first
         }
-        // Without a condition between them, each row of the one goes with each of the other.
+        // Without a join condition between them, every row pairs with every other.
         var reached = own
         for _ in links { for link in links where link & reached != 0 { reached |= link } }
         guard reached & 1 != 0 else { return step }
@@ -156,9 +155,9 @@ final class QueryPlan {
         return step
     }
 
-    /// The columns that the query names, wherever; nil for all.
+    /// The columns that the query names anywhere. Nil means all.
     private static func columns(of table: QueryTable, _ shape: SelectShape, _ text: QueryText) -> [Int]? {
-        // Which row SQLite shows of several that are equal to the query may depend on any column.
+        // Any column may decide which of several equivalent rows SQLite returns.
         guard shape.isRowByRow else { return nil }
         var result = Set(table.key)
         for index in text.tokens.indices {
@@ -174,7 +173,7 @@ final class QueryPlan {
     }
 }
 
-/// What is known of the database's tables, until the schema changes.
+/// The tables, views and aggregate functions that planning needs. Reloaded when the schema changes.
 struct FollowedSchema {
     var tables: [QueryTable]
     var views: [String: String]
@@ -183,7 +182,7 @@ struct FollowedSchema {
     func table(named name: String) -> QueryTable? { tables.first { $0.name == name } }
 }
 
-/// The compiled statements of a plan, made when they are first needed.
+/// A plan's prepared statements, compiled on first use.
 struct PlanStatements {
     var whole: PreparedStatement?
     var partial: PreparedStatement?

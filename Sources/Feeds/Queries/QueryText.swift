@@ -1,14 +1,14 @@
 import PatinaStore
 
-/// The tokens of a query, with what its parentheses say about them.
+/// A tokenized query, with the nesting depth of each token.
 struct QueryText {
     let bytes: [UInt8]
     let tokens: [SQLScanner.Token]
-    /// Keywords and names as SQLite compares them; symbols and literals as they are written.
+    /// Keywords and names are case-folded as SQLite compares them. Symbols and literals are unchanged.
     let words: [String]
-    /// How many parentheses each token stands in.
+    /// The parenthesis depth of each token.
     let depths: [Int]
-    /// Stands inside a SELECT in parentheses.
+    /// Whether each token is inside a subquery.
     let isInSubquery: [Bool]
 
     init(_ text: String) {
@@ -20,7 +20,7 @@ struct QueryText {
         var depths: [Int] = []
         var isInSubquery: [Bool] = []
         var depth = 0
-        /// The depth at which the outermost one begins.
+        /// The depth at which the outermost subquery starts.
         var subquery: Int?
         for (index, token) in tokens.enumerated() {
             switch token.kind {
@@ -46,7 +46,7 @@ struct QueryText {
         self.isInSubquery = isInSubquery
     }
 
-    /// True for a keyword or plain name, not for the same letters in quotes.
+    /// True for a keyword or bare name, but not for the same text in quotes.
     func isWord(_ index: Int, _ word: String) -> Bool {
         tokens.indices.contains(index) && tokens[index].kind == .word && words[index] == word
     }
@@ -55,13 +55,13 @@ struct QueryText {
         tokens.indices.contains(index) && tokens[index].kind == .symbol(UInt8(ascii: symbol))
     }
 
-    /// True for what may name something.
+    /// True for a token that can be a name.
     func isName(_ index: Int) -> Bool {
         guard tokens.indices.contains(index) else { return false }
         return tokens[index].kind == .word || tokens[index].kind == .quotedName || tokens[index].kind == .string
     }
 
-    /// Whether a parameter stands so close to another token that its value, written out, may become one with that: `?1e5`, `-?1`.
+    /// Whether a parameter touches another token, so that its expanded value could merge with it: `?1e5`, `-?1`.
     static func hasCrowdedParameter(_ text: String) -> Bool {
         let tokens = SQLScanner.tokens(of: Array(text.utf8))
         return zip(tokens, tokens.dropFirst()).contains { left, right in
@@ -74,15 +74,15 @@ struct QueryText {
         }
     }
 
-    /// The text of some tokens, with what stands between them.
+    /// The source text of a range of tokens, including the space between them.
     func text(_ range: Range<Int>) -> String {
         guard !range.isEmpty else { return "" }
         return String(
             decoding: bytes[tokens[range.lowerBound].range.lowerBound..<tokens[range.upperBound - 1].range.upperBound], as: UTF8.self)
     }
 
-    /// The tables that the query may read: all whose names stand somewhere in its text, or in that of a view which does. More than it
-    /// reads, perhaps, never fewer: SQLite does not report all of them. A name with a point behind it only qualifies another one.
+    /// The tables that the query may read: all whose names occur in its text or in the text of a view that it names. This is a superset,
+    /// because SQLite does not report every table. A name before a dot is only a qualifier.
     func mentioned(of tables: [QueryTable], views: [String: String], where isIncluded: @escaping (Int) -> Bool = { _ in true }) -> [String]
     {
         var seen: Set<String> = []

@@ -1,10 +1,10 @@
 import PatinaCore
 import PatinaStore
 
-/// A condition `column = value` that rows of a table must fulfil to matter to a query: found in an index instead of by running SQL.
+/// A `column = value` condition that a row must satisfy to affect a query. It lets an index lookup replace running SQL.
 struct RoutingCondition: Hashable {
     enum Operand: Hashable {
-        /// From 0.
+        /// Zero-based.
         case parameter(Int)
         case value(Value)
     }
@@ -13,7 +13,7 @@ struct RoutingCondition: Hashable {
     var comparison: QueryTable.Comparison
     var operand: Operand
 
-    /// Reads `column = value` or `value = column` in a condition of the source.
+    /// Parses `column = value` or `value = column` from a condition on the source.
     init?(_ term: SelectShape.Term, _ source: SelectShape.Source, _ text: QueryText) {
         let range = term.tokens
         guard let equals = range.first(where: { text.isSymbol($0, "=") }) else { return nil }
@@ -41,27 +41,28 @@ struct RoutingCondition: Hashable {
         switch text.tokens[first].kind {
         case .string: return .value(.text(Array(SQLScanner(text.bytes).name(of: text.tokens[first]).utf8)))
         case .number: return Int64(text.words[first]).map { .value(.integer($0)) }
-        // All have their numbers by now: `?7`.
+        // All parameters are numbered by now, as in `?7`.
         case .parameter: return Int(text.words[first].dropFirst()).flatMap { $0 > 0 ? .parameter($0 - 1) : nil }
         case .word, .quotedName, .blob, .symbol: return nil
         }
     }
 }
 
-/// Values that SQLite may take for equal are equal here. The other way round it need not be so: what is found is looked at by SQLite.
+/// A hash key for routing. Values that SQLite may consider equal are equal here. The converse need not hold, because SQLite checks each
+/// match.
 enum RoutingValue: Hashable {
     case number(Double)
     case text([UInt8])
     case blob([UInt8])
 
-    /// A value that a row has; nil for NULL, which equals nothing.
+    /// The key for a row's value. Nil for NULL, which equals nothing.
     init?(_ value: Value) {
         switch value {
         case .null: return nil
         case .integer(let number): self = .number(Double(number))
         case .real(let number): self = .number(number == 0 ? 0 : number)
         case .text(let text):
-            // As the most forgiving collation compares.
+            // Normalized for the most lenient collation.
             var folded = text.map { (65...90).contains($0) ? $0 | 0x20 : $0 }
             while folded.last == 32 { folded.removeLast() }
             self = .text(folded)
@@ -69,7 +70,7 @@ enum RoutingValue: Hashable {
         }
     }
 
-    /// What a column is compared with; nil when the comparison would convert it.
+    /// The key for the value that a column is compared with. Nil if the comparison would convert its type.
     init?(operand value: Value, _ comparison: QueryTable.Comparison) {
         switch (value, comparison) {
         case (.integer, .asNumber), (.real, .asNumber), (.integer, .asItIs), (.real, .asItIs), (.text, .asText), (.text, .asItIs),

@@ -1,42 +1,43 @@
 import PatinaStore
 
-/// What a SELECT combines, as far as it is plain: tables that are joined, and the conditions on them.
+/// The structure of a simple SELECT: its joined tables and the conditions on them.
 ///
-/// Nil for whatever is not understood here. Such a query is right all the same; it only runs whole when one of its tables changes.
+/// The initializer returns nil for anything that it does not understand. Such a query is still correct, but runs in full whenever one of
+/// its tables changes.
 struct SelectShape {
     struct Source {
         var table: QueryTable
-        /// What columns are qualified with.
+        /// The name that qualifies its columns.
         var alias: String
-        /// A row that finds no partner here stays, with NULL in this table's columns.
+        /// The right side of a LEFT JOIN.
         var isOptional: Bool
-        /// The tokens behind ON, for an optional table.
+        /// The ON condition of a LEFT JOIN.
         var condition: Term?
     }
 
-    /// A condition that every row of the result fulfils.
+    /// A condition that every result row satisfies.
     struct Term {
         var tokens: Range<Int>
-        /// The tables that it names columns of, a bit for each.
+        /// A bit mask of the tables that it references.
         var sources: UInt64
     }
 
-    /// At most so many tables are looked at.
+    /// The maximum number of tables that are analysed.
     static let sourceLimit = 16
 
     /// The tokens between SELECT and FROM.
     var columns: Range<Int>
-    /// Those between FROM and WHERE, or the end.
+    /// The tokens between FROM and WHERE, or the end.
     var from: Range<Int>
-    /// Those behind WHERE.
+    /// The tokens of the WHERE clause.
     var filter: Range<Int>?
-    /// What follows: ORDER BY, mostly.
+    /// The remaining tokens, usually ORDER BY.
     var rest: Range<Int>
     var sources: [Source] = []
     var terms: [Term] = []
-    /// Each row of the result is made of one row of each table, and of nothing else.
+    /// Each result row comes from exactly one row of each table.
     var isRowByRow: Bool
-    /// A sub-query has an aggregate function, which may be the outer query's: `SELECT (SELECT max(id)) FROM t` has one row.
+    /// A subquery has an aggregate function, which may belong to the outer query: `SELECT (SELECT max(id)) FROM t` returns one row.
     var hasInnerAggregate = false
 
     init?(_ text: QueryText, tables: [QueryTable], aggregates: Set<String>) {
@@ -133,7 +134,7 @@ struct SelectShape {
                 index += 1
             }
         }
-        // Names can be told apart only when all tables are known.
+        // Column names can be resolved only once all tables are known.
         for (range, source) in conditions {
             guard let references = references(range, text) else { return false }
             if sources[source].isOptional {
@@ -159,7 +160,7 @@ struct SelectShape {
 
     private func hasSubquery(_ range: Range<Int>, _ text: QueryText) -> Bool { range.contains { text.isInSubquery[$0] } }
 
-    /// The parts that AND joins; one part when anything binds more loosely.
+    /// Splits a condition at its top-level ANDs. Returns it whole if it has a top-level OR.
     private static func conjuncts(of range: Range<Int>, _ text: QueryText) -> [Range<Int>] {
         var parts: [Range<Int>] = []
         var start = range.lowerBound
@@ -186,7 +187,7 @@ struct SelectShape {
         return parts.contains(where: \.isEmpty) ? [range] : parts
     }
 
-    /// The tables whose columns some tokens name; nil when a name cannot be told.
+    /// The tables that the tokens reference. Nil if a name cannot be resolved.
     private func references(_ range: Range<Int>, _ text: QueryText) -> UInt64? {
         var result: UInt64 = 0
         for index in range where text.isName(index) && !text.isInSubquery[index] {

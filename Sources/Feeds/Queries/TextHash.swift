@@ -1,4 +1,4 @@
-/// SeaHash (Ticki, 2016), in which Corrosion gives `corro-query-hash`.
+/// SeaHash (Ticki, 2016), which Corrosion uses for the `corro-query-hash` header.
 enum TextHash {
     static func hash(_ bytes: [UInt8]) -> UInt64 {
         var lanes: [UInt64] = [0x16F1_1FE8_9B0D_677C, 0xB480_A793_D8E6_C86C, 0x6FE2_E5AA_F078_EBC9, 0x14F9_94A4_C525_9381]

@@ -1,18 +1,18 @@
 import PatinaCore
 
-/// A row as a run of the query gave it.
+/// A row that a run of the query returned, with its keys.
 struct FoundRow {
-    /// The key of the first table's row; empty where the result is not cut.
+    /// The key of the first table's row. Empty if the result is not partitioned.
     var partition: [UInt8] = []
     /// The keys of the other tables' rows.
     var key: [UInt8] = []
     var cells: [UInt8]
 
-    /// Memory that a row takes beside its bytes, about.
+    /// The approximate memory overhead of a row.
     static let overhead = 160
 }
 
-/// What a query's result was when it was last looked at.
+/// The last known result of a subscribed query. New runs are compared with it to produce changes.
 struct QueryResult {
     struct Row {
         var id: UInt64
@@ -23,10 +23,10 @@ struct QueryResult {
     private var partitions: [[UInt8]: [Row]] = [:]
     private(set) var nextRow: UInt64 = 1
     private(set) var count = 0
-    /// Memory that the rows take, about.
+    /// The approximate memory of the rows.
     private(set) var bytes = 0
 
-    /// All rows, in the order in which they came into the result.
+    /// All rows, in the order in which they entered the result.
     var rows: [SubscriptionRow] { keyedRows.map { SubscriptionRow(id: $0.row.id, cells: $0.row.cells) } }
 
     /// As `rows`, with the keys.
@@ -39,12 +39,12 @@ struct QueryResult {
         return rows.sorted { $0.row.id < $1.row.id }
     }
 
-    /// Takes what a run found in place of what was there.
+    /// Replaces rows with those that a run returned.
     ///
     /// - Parameters:
-    ///   - touched: the partitions that the run looked at; nil: all.
-    ///   - isKeyed: no two rows of a partition have one key.
-    /// - Returns: the differences: what is gone, then what is other or new in the order of the run.
+    ///   - touched: the partitions that the run covered. Nil means all.
+    ///   - isKeyed: the rows of a partition have distinct keys.
+    /// - Returns: the deletes, and then the updates and inserts in the order of the run.
     mutating func replace(
         _ touched: [[UInt8]]?, with found: [FoundRow], isKeyed: Bool
     ) -> [(kind: SubscriptionChange.Kind, row: SubscriptionRow, partition: [UInt8], key: [UInt8])] {
@@ -66,7 +66,7 @@ struct QueryResult {
         for (row, partner) in zip(found, partners) {
             var stored = Row(id: partner?.id ?? nextRow, key: row.key, cells: row.cells)
             if let partner {
-                // The same bytes once more would take memory twice for a while.
+                // Reuses the old arrays, so that identical bytes are not held twice.
                 if partner.cells == row.cells { stored = partner }
                 bytes -= Self.size(partner, row.partition)
             } else {
@@ -87,7 +87,7 @@ struct QueryResult {
         partition.count + row.key.count + row.cells.count + FoundRow.overhead
     }
 
-    /// For each row that was found the one that it was before, by its keys.
+    /// Matches each new row with its old row by key.
     private static func partners(of found: [FoundRow], in former: [[UInt8]: [Row]]) -> [Row?] {
         var byKey: [[UInt8]: [[UInt8]: Row]] = [:]
         return found.map { row in
@@ -100,8 +100,8 @@ struct QueryResult {
         }
     }
 
-    /// For rows without keys: equal ones belong together. Of the others, those whose first value occurs once before and once now, as that
-    /// of a group does; and the last two that are left.
+    /// Matches rows without keys. Equal rows match first. Then rows match if their first value is unique among both the old and the new
+    /// rows, like a GROUP BY key. A single remaining old row matches a single remaining new one.
     private static func likelyPartners(of found: [FoundRow], in keyed: [(partition: [UInt8], row: Row)]) -> [Row?] {
         let former = keyed.map(\.row)
         var partners = [Row?](repeating: nil, count: found.count)
@@ -138,7 +138,7 @@ struct QueryResult {
 
     // MARK: From the log
 
-    /// Puts a row back that was there when the process ended. No other has its id.
+    /// Restores a row from the log. Its id must be unused.
     mutating func restore(_ row: Row, in partition: [UInt8]) {
         partitions[partition, default: []].append(row)
         count += 1

@@ -1,44 +1,44 @@
 import PatinaStore
 import Synchronization
 
-/// The memory that results of followed queries may take together, those included that other threads are finding.
+/// The memory budget for all subscription results, including those that other threads are still computing.
 ///
-/// Where several runs find more than there is room for, the one that has found most goes on, and others give way: so each time one of them
-/// comes to its end, as a result or as one that is too large by itself. Until those others look up, at most the same again is taken.
+/// If concurrent runs exceed the budget, the largest continues and the others are aborted, so one of them always finishes or proves too
+/// large on its own. Until the others notice, memory can reach twice the limit.
 final class ResultRoom: Sendable {
     private let limit: Int
     private let used = Atomic<Int>(0)
-    /// What runs have found that are in no result yet. Some of them may be refused themselves.
+    /// The bytes held by unfinished runs, some of which may still fail.
     private let unfinished = Atomic<Int>(0)
-    /// Those that still look for rows.
+    /// The runs that are still reading rows.
     private let runs = Mutex<[Finds]>([])
 
-    /// What a run has found so far.
+    /// The memory of one run so far.
     private final class Finds: Sendable {
         let bytes = Atomic<Int>(0)
-        /// Another one has found more, and needs the room.
+        /// A larger run needs the memory, so this one must abort.
         let givesWay = Atomic<Bool>(false)
     }
 
-    /// - Parameter limit: bytes.
+    /// - Parameter limit: in bytes.
     init(limit: Int) { self.limit = limit }
 
-    /// Bytes that are left; fewer than none when a result has grown too large.
+    /// The unused bytes. Negative if a result has grown too large.
     var spare: Int { limit - used.load(ordering: .relaxed) }
 
-    /// Why a result is refused that is too large: for now alone, while others are still being found.
+    /// Turns a size error into a temporary one while other runs are unfinished.
     func judged(_ error: StoreError) -> StoreError {
         guard case .tooLarge = error, unfinished.load(ordering: .relaxed) > 0 else { return error }
         return Self.refusedForNow
     }
 
     private static let refusedForNow = StoreError.busy(
-        message: "the results of followed queries take too much memory while others are being found: try again later")
+        message: "subscription results take too much memory while other queries are running: try again later")
 
-    /// Counts what a result takes more than before; less when negative.
+    /// Adjusts the used bytes, up or down.
     func add(_ bytes: Int) { used.add(bytes, ordering: .relaxed) }
 
-    /// Whether a run may go on although there is no room: others that have found less give way to it.
+    /// Whether a run may exceed the budget, because smaller runs can be aborted to make up for it.
     private func makeWay(for run: Finds) -> Bool {
         runs.withLock { runs in
             let bytes = run.bytes.load(ordering: .relaxed)
@@ -54,13 +54,13 @@ final class ResultRoom: Sendable {
         }
     }
 
-    /// Rows that were found and are in no result yet. They count until this is gone, or `giveBack` is called.
+    /// A reservation for rows that are not in a result yet. It lasts until deinit or `giveBack`.
     final class Share: Sendable {
         private let room: ResultRoom
-        /// Bytes that need not be taken: those of the result that the rows take the place of.
+        /// The bytes of the result that the rows will replace, which need no new reservation.
         private let own: Int
         private let finds = Finds()
-        /// There would have been room without what others were finding.
+        /// The run would have fitted without the other unfinished runs.
         private let isRefusedForNow = Atomic<Bool>(false)
 
         init(_ room: ResultRoom, own: Int) {
@@ -70,14 +70,14 @@ final class ResultRoom: Sendable {
 
         deinit { giveBack() }
 
-        /// The run begins, perhaps anew.
+        /// Starts or restarts the run.
         func begin() {
             giveBack()
             finds.givesWay.store(false, ordering: .relaxed)
             room.runs.withLock { $0.append(finds) }
         }
 
-        /// Makes sure that there is room for so many bytes in all. False when there is none.
+        /// Grows the reservation to a total of `bytes`. Returns false if that does not fit.
         func grow(to bytes: Int) -> Bool {
             guard !finds.givesWay.load(ordering: .relaxed) else { return refuse(forNow: true) }
             let more = bytes - own - finds.bytes.load(ordering: .relaxed)
@@ -95,10 +95,10 @@ final class ResultRoom: Sendable {
             return false
         }
 
-        /// All is found, and gives way to nobody any more.
+        /// Marks the run as complete, so that it can no longer be aborted.
         func finish() { room.runs.withLock { $0.removeAll { $0 === finds } } }
 
-        /// Why a run has ended that found no room: for now alone, or because its result is too large by itself.
+        /// Turns a size error into a temporary one if only other runs caused it.
         func judged(_ error: StoreError) -> StoreError {
             guard case .tooLarge = error, isRefusedForNow.load(ordering: .relaxed) else { return error }
             return ResultRoom.refusedForNow

@@ -1,20 +1,20 @@
 import PatinaCore
 import PatinaStore
 
-/// The changes of all subscriptions, and their results as of some change: what lets clients go on after a restart, and those that are slow
-/// catch up without taking memory.
+/// Stores the changes of all subscriptions and a checkpoint of each result. It lets clients resume after a restart, and lets slow clients
+/// catch up without using memory.
 ///
-/// A SQLite database of its own beside the node's, written by one thread. It survives a crash of the process. What a power loss leaves
-/// of it may lack changes that clients have seen, so then it begins empty, and clients find their subscriptions unknown.
+/// It is a separate SQLite database, written by one thread. It survives a process crash. After a power loss it could lack changes that
+/// clients have seen, so it is reset, and clients find their subscriptions unknown.
 final class SubscriptionLog {
-    /// A subscription as it was left.
+    /// A stored subscription.
     struct Saved {
         var number: Int64
         var id: SubscriptionID
         var query: Statement
     }
 
-    /// A change with what a result keeps of its row beside the cells.
+    /// A change with the keys of its row.
     struct Entry {
         var change: SubscriptionChange
         var partition: [UInt8]
@@ -31,18 +31,18 @@ final class SubscriptionLog {
         "CREATE TABLE changes (number INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL, body BLOB NOT NULL, "
             + "PRIMARY KEY (number, first)) WITHOUT ROWID",
     ]
-    /// Of the layout above. A log of another one is begun anew.
+    /// The version of the layout above. A log with another version is reset.
     private static let format: Int64 = 1
-    /// Bytes of rows in one part of a result. It is in memory three times while it is written.
+    /// The size of one part of a stored result. A part is in memory three times while it is written.
     private static let partBytes = 256 << 10
 
     /// - Parameters:
-    ///   - location: of the log; nil: it goes with this object.
-    ///   - boot: names the run of the operating system. What another run left is kept only if it was closed.
+    ///   - location: nil keeps the log in memory.
+    ///   - boot: the operating system's boot id. A log from another boot is kept only if it was closed cleanly.
     init(_ location: StoreLocation?, boot: String) throws(StoreError) {
         connection = try Connection.beside(location ?? .file(":memory:"))
         do throws(StoreError) {
-            // Whoever reads the clients' queries in it must be this process.
+            // The exclusive lock keeps other processes from reading clients' queries.
             if case .file? = location { try connection.execute("PRAGMA locking_mode = EXCLUSIVE") }
             try connection.execute("PRAGMA journal_mode = WAL")
             try connection.execute("PRAGMA temp_store = MEMORY")
@@ -90,30 +90,30 @@ final class SubscriptionLog {
         try statement.run()
     }
 
-    /// Lets go of the log without a word in it.
+    /// Closes the log without marking it as cleanly closed.
     func abandon() { connection.close() }
 
-    /// Syncs the log to the disk, so that it goes on after a restart of the system too.
+    /// Syncs and closes the log, so that it also survives a reboot.
     func close() {
         do throws(StoreError) {
             try connection.execute("PRAGMA synchronous = FULL")
             try write(meta: "closed", .integer(1))
             try connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         } catch {
-            // Then it counts as one that was not closed.
+            // The log then counts as not cleanly closed.
         }
         connection.close()
     }
 
-    /// What is written until `commit` is written together.
+    /// Starts a transaction.
     func begin() throws(StoreError) { try connection.statement("BEGIN IMMEDIATE").run() }
     func commit() throws(StoreError) { try connection.statement("COMMIT").run() }
-    /// Takes back what was written since `begin`, if it was called.
+    /// Rolls back the open transaction, if there is one.
     func rollBack() { connection.rollBack() }
 
     // MARK: Queries
 
-    /// All subscriptions that were not deleted, in the order in which they began.
+    /// All stored subscriptions, oldest first.
     func saved() throws(StoreError) -> [Saved] {
         let statement = try connection.statement("SELECT number, id, sql, parameters FROM queries ORDER BY number")
         var result: [Saved] = []
@@ -133,7 +133,7 @@ final class SubscriptionLog {
         }
     }
 
-    /// Writes a subscription with its whole result, in place of what was written of it.
+    /// Writes a checkpoint of a subscription's full result, replacing the previous one.
     func save(_ number: Int64, _ id: SubscriptionID, _ query: Statement, _ result: QueryResult, lastChange: UInt64) throws(StoreError) {
         let statement = try connection.statement("INSERT OR REPLACE INTO queries VALUES (?1, ?2, ?3, ?4, ?5, ?6)")
         try statement.bind(1, number)
@@ -167,7 +167,7 @@ final class SubscriptionLog {
         try write()
     }
 
-    /// The result as it was after the last change that was logged, that change's id, and the id at which it was last written whole.
+    /// The result as of the last logged change, that change's id, and the id of the last checkpoint.
     func result(of number: Int64) throws(StoreError) -> (result: QueryResult, lastChange: UInt64, savedChange: UInt64) {
         var result = QueryResult()
         let query = try connection.statement("SELECT next_row, last_change FROM queries WHERE number = ?1")
@@ -188,7 +188,7 @@ final class SubscriptionLog {
                     let (id, partition, key, cells) = try Self.readRow(&reader)
                     result.restore(QueryResult.Row(id: id, key: key, cells: cells), in: partition)
                 }
-            } catch { throw .corrupt(message: "the log of subscriptions is damaged: \(error.reason)") }
+            } catch { throw .corrupt(message: "the subscription log is corrupted: \(error.reason)") }
         }
         while let next = try entries(of: number, from: lastChange + 1, atMost: 1 << 20), let last = next.last {
             for entry in next {
@@ -219,7 +219,7 @@ final class SubscriptionLog {
         try statement.run()
     }
 
-    /// The changes from an id on: whole batches until they have `limit` bytes; nil when there are none.
+    /// The changes from `id` on, in whole batches until they reach `limit` bytes. Nil if there are none.
     func entries(of number: Int64, from id: UInt64, atMost limit: Int) throws(StoreError) -> [Entry]? {
         let statement = try connection.statement(
             """
@@ -248,12 +248,12 @@ final class SubscriptionLog {
                     }
                     next += 1
                 }
-            } catch { throw .corrupt(message: "the log of subscriptions is damaged: \(error.reason)") }
+            } catch { throw .corrupt(message: "the subscription log is corrupted: \(error.reason)") }
         }
         return result.isEmpty ? nil : result
     }
 
-    /// The first change that is still there; nil when there is none.
+    /// The oldest retained change, or nil if there is none.
     func firstChange(of number: Int64) throws(StoreError) -> UInt64? {
         let statement = try connection.statement("SELECT min(first) FROM changes WHERE number = ?1")
         try statement.bind(1, number)
@@ -261,7 +261,7 @@ final class SubscriptionLog {
         return try statement.step() && statement.value(0) != .null ? UInt64(bitPattern: statement.integer(0)) : nil
     }
 
-    /// The last change that was made, whether it is still there or in the saved result alone; 0 before the first.
+    /// The newest change, whether it is retained or only in the checkpoint. 0 before the first.
     func lastChange(of number: Int64) throws(StoreError) -> UInt64 {
         let statement = try connection.statement(
             "SELECT max(last_change, coalesce((SELECT max(last) FROM changes WHERE number = ?1), 0)) FROM queries WHERE number = ?1")
@@ -270,7 +270,7 @@ final class SubscriptionLog {
         return try statement.step() ? UInt64(bitPattern: statement.integer(0)) : 0
     }
 
-    /// Forgets the batches that end before a change.
+    /// Deletes the batches that end before `id`.
     func forget(_ number: Int64, before id: UInt64) throws(StoreError) {
         let statement = try connection.statement("DELETE FROM changes WHERE number = ?1 AND last < ?2")
         try statement.bind(1, number)

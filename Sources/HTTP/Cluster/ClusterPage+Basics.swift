@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// The first part of the script: how values become elements, and numbers words.
+    /// The first part of the page's script: DOM rendering and number formatting.
     static let basics = #"""
         const element = (id) => document.getElementById(id);
 

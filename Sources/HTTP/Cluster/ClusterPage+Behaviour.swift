@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// The last part of the script: asking the agent again and again, the token, and queries.
+    /// The last part of the page's script: polling, token entry and the query console.
     static let behaviour = #"""
         const limits = {
           // What is shown until more is asked for.

@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// How the page looks: light and dark, on a desk and on a phone.
+    /// The page's style sheet, for light and dark themes and for desktop and phone screens.
     static let style = #"""
         :root {
           color-scheme: light dark;

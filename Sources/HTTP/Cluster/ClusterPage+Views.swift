@@ -1,5 +1,5 @@
 extension ClusterPage {
-    /// The second part of the script: what each section shows of the cluster.
+    /// The second part of the page's script: one view for each section.
     static let views = #"""
         const label = (host) => visible(host.name ?? host.address);
         const isPresent = (host) => host.state === "alive" || host.state === "suspect";

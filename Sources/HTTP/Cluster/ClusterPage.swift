@@ -1,14 +1,14 @@
 import PatinaProtocol
 import PatinaWeb
 
-/// What a browser sees at `/cluster`: one file that holds no data, and asks for `v1/cluster` and `v1/queries` like any client. Its
-/// addresses are relative, so a proxy may offer it below any path.
+/// The cluster dashboard at `/cluster`. It is one static file that calls `v1/cluster` and `v1/queries` like any other client. Its URLs are
+/// relative, so a proxy can serve it under any path.
 enum ClusterPage {
     static let howToOpen =
-        "the page of the cluster and /v1/cluster are switched off: add cluster_page = true under [api] and restart the agent. "
-        + "`patina status` works without"
+        "the cluster page and /v1/cluster are disabled: add cluster_page = true under [api] and restart the agent, or use `patina status`"
 
-    /// Nothing runs or is fetched but the page's own script and style, and no text becomes markup: members are strangers.
+    /// The content security policy allows only the page's own script and style, and no markup from strings, because the page shows text
+    /// from other members.
     static func response() -> Response {
         let nonce = hexadecimalString((0..<16).map { _ in UInt8.random(in: .min ... .max) })
         let policy =

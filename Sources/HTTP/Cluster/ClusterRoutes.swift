@@ -3,12 +3,12 @@ import PatinaStore
 import PatinaWeb
 import Synchronization
 
-/// `GET /v1/cluster`, and the page that shows it.
+/// `GET /v1/cluster` and the cluster page.
 extension Route {
     static let cluster = Route(
         "/v1/cluster", .reads, lane: .cluster,
         get: Operation(
-            "Every host, and what needs attention; 404 without api.cluster_page", responses: ["200": .cluster, "503": .later]
+            "List all hosts and their problems; 404 unless api.cluster_page is set", responses: ["200": .cluster, "503": .later]
         ) { api, call in
             guard let overview = api.overview else { return call.exchange.respond(.error(404, ClusterPage.howToOpen)) }
             call.answer { [rights = call.bearer?.rights] in
@@ -20,12 +20,12 @@ extension Route {
             }
         })
 
-    /// As it is while it is switched off.
+    /// The response while the page is disabled.
     static let clusterPage = Route("/cluster", .harmless, lane: .status, page: .text(404, ClusterPage.howToOpen + "\n"))
 }
 
 extension APIHandler {
-    /// Nil for all but the page, and while that is switched off.
+    /// Nil for other routes, and while the page is disabled.
     func clusterPage(_ head: RequestHead, _ route: Route?) -> Response? {
         guard overview != nil, route === Route.clusterPage, head.method == .get || head.method == .head else { return nil }
         return ClusterPage.response()
@@ -46,16 +46,16 @@ package struct ClusterAnswer: Sendable {
     }
 }
 
-/// An answer that is dear to make, and the same for all who ask at about the same time: many viewers cost as much as one.
+/// Caches an expensive response body for a short time, so that many viewers cost as much as one.
 final class SharedAnswer<Body: Sendable>: Sendable {
-    /// How long an answer is given out after it was made.
+    /// How long a body stays cached.
     static var lifetime: Duration { .seconds(2) }
 
     private let make: @Sendable () async -> Body?
     private let expire: @Sendable () async -> Void
     private let current = Mutex<Task<Body?, Never>?>(nil)
 
-    /// - Parameter expire: returns when an answer that was just made is too old.
+    /// - Parameter expire: returns when a body that was just computed has expired.
     init(
         _ make: @escaping @Sendable () async -> Body?,
         expire: @escaping @Sendable () async -> Void = { try? await Task.sleep(for: SharedAnswer.lifetime) }
@@ -66,7 +66,7 @@ final class SharedAnswer<Body: Sendable>: Sendable {
 
     func body() async -> Body? {
         let task = current.withLock { current in
-            // A task of its own: it goes on for the others when the first who asked is gone.
+            // A separate task keeps running for the other clients if the first one disconnects.
             let task = current ?? Task { await makeAndForget() }
             current = task
             return task
@@ -76,7 +76,7 @@ final class SharedAnswer<Body: Sendable>: Sendable {
 
     private func makeAndForget() async -> Body? {
         let body = await make()
-        // Nothing is kept for a page that nobody looks at.
+        // Frees the body when the page has no viewers.
         Task {
             await expire()
             current.withLock { $0 = nil }

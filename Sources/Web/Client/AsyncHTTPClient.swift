@@ -1,39 +1,40 @@
 import PatinaCore
 import PatinaIO
 
-/// Sends requests over HTTP/1.1 from an event loop, any number at once. Connections are kept for the next request to the same place.
+/// An HTTP/1.1 client that runs any number of concurrent requests on an event loop and reuses connections.
 ///
-/// Unchecked because the compiler does not know that `idle` belongs to the loop.
+/// Unchecked because the compiler does not know that only the loop's thread uses `idle`.
 public final class AsyncHTTPClient: @unchecked Sendable {
-    /// Connections that are kept for one endpoint.
+    /// The maximum number of idle connections to one endpoint.
     private static let idleConnections = 64
 
     private let loop: EventLoop
     private var idle: [WebEndpoint: [ClientConnection]] = [:]
 
-    /// - Parameter loop: must outlive the client and its answers.
+    /// - Parameter loop: must outlive the client and its responses.
     public init(loop: EventLoop = .shared) { self.loop = loop }
 
-    /// What is kept goes with the client.
+    /// Closes the idle connections.
     deinit {
         let connections = idle.values.flatMap(\.self)
         loop.execute { for connection in connections { connection.close() } }
     }
 
-    /// Sends a request, and returns when the answer begins. Nobody listening is told at once. Cancelling the task gives the request up.
+    /// Sends a request and returns when the response headers arrive. A refused connection fails at once. Cancelling the task aborts the
+    /// request.
     ///
-    /// - Parameter timeout: of connecting and waiting for the beginning of the answer together.
+    /// - Parameter timeout: covers connecting and waiting for the headers.
     public func send(
         _ request: ClientRequest, to address: Address, timeout: Duration = .seconds(120)
     ) async throws(HTTPClientError) -> AsyncResponse {
         try await send(request, to: .plain(address), timeout: timeout)
     }
 
-    /// As above, over TLS or a Unix socket too.
+    /// The same, also over TLS or a Unix socket.
     ///
     /// - Parameters:
-    ///   - coversBody: the time-out is that of the whole answer.
-    ///   - patience: how long the server may take to accept a new connection, if that is to be less than the time-out.
+    ///   - coversBody: the timeout also covers the response body.
+    ///   - connectTimeout: a shorter limit for establishing a new connection.
     public func send(
         _ request: ClientRequest, to endpoint: WebEndpoint, timeout: Duration = .seconds(120), coversBody: Bool = false,
         patience: Duration? = nil
@@ -57,7 +58,7 @@ public final class AsyncHTTPClient: @unchecked Sendable {
         return AsyncResponse(call: call, head: try result.get())
     }
 
-    /// Endpoints of which something is kept.
+    /// The number of endpoints with idle connections.
     var idleEndpoints: Int {
         get async {
             await withCheckedContinuation { continuation in loop.execute { [self] in continuation.resume(returning: idle.count) } }
@@ -73,7 +74,7 @@ public final class AsyncHTTPClient: @unchecked Sendable {
         return ClientConnection(to: endpoint, on: loop, patience: patience)
     }
 
-    /// An endpoint without a connection leaves nothing behind.
+    /// Also removes the endpoint's entry if this was its last connection.
     private func forget(_ connection: ClientConnection) {
         guard var connections = idle.removeValue(forKey: connection.endpoint) else { return }
         connections.removeAll { $0 === connection }
@@ -87,7 +88,7 @@ public final class AsyncHTTPClient: @unchecked Sendable {
     }
 }
 
-/// An answer whose body comes piece by piece. Letting it go before the end ends the request.
+/// A response whose body is read incrementally. Releasing it early aborts the request.
 public final class AsyncResponse: Sendable {
     public let head: ClientResponseHead
     private let call: ClientCall
@@ -100,18 +101,19 @@ public final class AsyncResponse: Sendable {
 
     deinit { call.cancel() }
 
-    /// From now on a wait for more of the body that lasts longer ends it with `timedOut`; nil: none does. Only waits count.
+    /// Fails later reads with `timedOut` if they wait longer than `limit` for data. Nil disables the limit. Time between reads does not
+    /// count.
     public func limitSilence(to limit: Duration?) { call.silence.withLock { $0 = limit } }
 
-    /// The next part of the body, as it comes; nil at its end. One call at a time. Cancelling the task gives the request up.
+    /// The next chunk of the body, or nil at the end. Calls must not overlap. Cancelling the task aborts the request.
     public func next() async throws(HTTPClientError) -> [UInt8]? {
         if let rest = lines.cutter.withLock({ $0.rest() }) { return rest }
         return try await call.next()
     }
 
-    /// The next line of the body, without its line feed; nil at the end.
+    /// The next line of the body without its line feed, or nil at the end.
     ///
-    /// - Parameter limit: bytes of a line at most.
+    /// - Parameter limit: the maximum line length in bytes.
     public func nextLine(limit: Int = 64 * 1_024 * 1_024) async throws(HTTPClientError) -> [UInt8]? {
         while true {
             if let line = try lines.next(limit: limit) { return line }
@@ -120,20 +122,20 @@ public final class AsyncResponse: Sendable {
         }
     }
 
-    /// The lines that have come, without their line feeds: at least one; nil at the end.
+    /// All lines that have arrived (at least one) without their line feeds, or nil at the end.
     ///
-    /// - Parameter limit: bytes of a line at most.
+    /// - Parameter limit: the maximum line length in bytes.
     public func nextLines(limit: Int = 64 * 1_024 * 1_024) async throws(HTTPClientError) -> [[UInt8]]? {
         guard let first = try await nextLine(limit: limit) else { return nil }
         var result = [first]
-        // One that is too long is told with the next call, behind those before it.
+        // A line that is too long fails the next call, after the preceding lines are delivered.
         while let line = (try? lines.next(limit: limit)) ?? nil { result.append(line) }
         return result
     }
 
-    /// All of the body that was not read yet.
+    /// The unread rest of the body.
     ///
-    /// - Parameter limit: bytes at most.
+    /// - Parameter limit: the maximum size in bytes.
     public func collect(limit: Int = 64 * 1_024 * 1_024) async throws(HTTPClientError) -> [UInt8] {
         var result: [UInt8] = []
         while let part = try await next() {
@@ -144,7 +146,7 @@ public final class AsyncResponse: Sendable {
     }
 }
 
-/// What was read and not yet given out as lines.
+/// Buffers bytes that were received but not yet returned as lines.
 private final class Lines: Sendable {
     let cutter = Monitor(LineCutter())
 

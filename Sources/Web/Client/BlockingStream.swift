@@ -2,16 +2,16 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// A client's connection for a thread that may wait, over TLS or not.
+/// A blocking client connection, with or without TLS.
 final class BlockingStream {
     private let descriptor: CInt
     private let secure: SecureStream?
-    /// For a socket with TLS, which never waits itself: its session may need more than one call for anything.
+    /// The poll timeout in milliseconds. A TLS socket is non-blocking, because one operation may need several system calls.
     private let patience: CInt
 
     /// - Parameters:
-    ///   - timeout: of each wait; nil: none.
-    ///   - connecting: in its place for the connection, without which the server is `unreachable`.
+    ///   - timeout: the limit for each wait. Nil means no limit.
+    ///   - connecting: a separate limit for connecting, after which the server counts as `unreachable`.
     init(to endpoint: WebEndpoint, timeout: Duration?, connecting: Duration? = nil) throws(HTTPClientError) {
         do throws(SystemError) {
             descriptor = try endpoint.connect(timeout: connecting ?? timeout)
@@ -48,7 +48,8 @@ final class BlockingStream {
         if poll(&wanted, 1, patience) == 0 { throw .timedOut }
     }
 
-    /// Sends everything, or as much as the server takes: one that refuses early reads no further, and its answer is there all the same.
+    /// Sends all bytes, or as many as the server accepts. A server that rejects a request early stops reading, but its response is still
+    /// readable.
     func send(_ bytes: [UInt8]) throws(HTTPClientError) {
         var sent = 0
         while sent < bytes.count {
@@ -70,7 +71,7 @@ final class BlockingStream {
         }
     }
 
-    /// The next bytes, and how many they are; 0 at the end.
+    /// Returns the number of bytes received, or 0 at the end of the stream.
     func receive(into buffer: UnsafeMutableRawBufferPointer) throws(HTTPClientError) -> Int {
         while true {
             guard let secure else {
@@ -82,7 +83,7 @@ final class BlockingStream {
             }
             switch secure.receive(into: buffer) {
             case .bytes(let count): return count
-            // Everything was sent.
+            // The whole request was sent, so only reading can block.
             case .nothing, .mustSend: try wait(for: POLLIN)
             case .ended: return 0
             case .refused(let reason): throw .refused(reason: reason)

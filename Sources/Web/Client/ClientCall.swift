@@ -1,17 +1,17 @@
 import PatinaCore
 import PatinaIO
 
-/// One request of an `AsyncHTTPClient` and its answer, as the loop sees them.
+/// The state of one `AsyncHTTPClient` request and its response.
 ///
-/// Unchecked because the compiler does not know that everything but `loop` and `silence` belongs to the loop.
+/// Unchecked because the compiler does not know that only the loop's thread uses the properties other than `loop` and `silence`.
 final class ClientCall: @unchecked Sendable {
     typealias HeadResult = Result<ClientResponseHead, HTTPClientError>
     typealias PartResult = Result<[UInt8]?, HTTPClientError>
 
-    /// Bytes of a body that wait for the reader before the connection is no longer read.
+    /// Reading from the socket pauses when this many body bytes wait for the consumer.
     private static let bufferedBytes = 256 * 1_024
 
-    /// How long a reader waits for more of the body at most.
+    /// The longest that a read waits for more of the body.
     let silence = Monitor<Duration?>(nil)
     private let loop: EventLoop
     private var connection: ClientConnection?
@@ -32,12 +32,12 @@ final class ClientCall: @unchecked Sendable {
 
     func cancel() { loop.execute { [self] in fail(.cancelled) } }
 
-    /// The next part of the body; nil at its end.
+    /// The next chunk of the body, or nil at the end.
     func next() async throws(HTTPClientError) -> [UInt8]? {
         let result = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 loop.execute { [self] in
-                    precondition(waiting == nil, "the body of an answer is read by one task")
+                    precondition(waiting == nil, "only one task may read a response body")
                     waiting = { continuation.resume(returning: $0) }
                     give()
                     guard waiting != nil, let limit = silence.withLock({ $0 }) else { return }
@@ -53,9 +53,9 @@ final class ClientCall: @unchecked Sendable {
     // MARK: On the loop
 
     /// - Parameters:
-    ///   - coversBody: the time-out ends with the answer in place of its head.
-    ///   - finished: given the connection once the answer is whole and another request may follow.
-    ///   - begun: called once, with the head or the reason why there is none.
+    ///   - coversBody: the timeout also covers the response body.
+    ///   - finished: receives the connection when the response is complete and the connection can be reused.
+    ///   - begun: called once, with the response head or an error.
     func start(
         _ request: ClientRequest, on connection: ClientConnection, timeout: Duration, coversBody: Bool = false,
         finished: @escaping (ClientConnection) -> Void, then begun: @escaping (HeadResult) -> Void
@@ -85,7 +85,7 @@ final class ClientCall: @unchecked Sendable {
             case .failed(let error): throw error
             }
         } catch {
-            // What came before a failure is still given out.
+            // Data that arrived before the failure is still delivered.
             begin()
             return fail(error)
         }
@@ -99,7 +99,7 @@ final class ClientCall: @unchecked Sendable {
         give()
     }
 
-    /// Gives out the head, once it is there.
+    /// Delivers the response head once it is complete.
     private func begin() {
         guard let head = parser.head, let begun else { return }
         self.begun = nil
@@ -107,13 +107,13 @@ final class ClientCall: @unchecked Sendable {
         begun(.success(head))
     }
 
-    /// Gives the reader what there is, and reads on or not.
+    /// Delivers buffered data to a waiting consumer, and pauses or resumes reading.
     private func give() {
         if let waiting, !body.isEmpty || parser.isDone || failure != nil {
             self.waiting = nil
             silenceDeadline?.cancel()
             silenceDeadline = nil
-            // What came before a failure is still given out.
+            // Data that arrived before the failure is still delivered.
             if body.isEmpty, let failure { return waiting(.failure(failure)) }
             let part = body
             body = []

@@ -2,12 +2,12 @@ import Glibc
 import PatinaCore
 import PatinaIO
 
-/// A client's socket on an event loop: sends one request at a time and passes on what comes.
+/// A client socket on an event loop. It sends one request at a time and reports incoming bytes as events.
 ///
-/// Unchecked because the compiler does not know that it belongs to the loop's thread.
+/// Unchecked because the compiler does not know that only the loop's thread uses it.
 final class ClientConnection: @unchecked Sendable {
     enum Event {
-        /// Over TLS, once both have agreed on it.
+        /// With TLS, after the handshake.
         case connected
         case bytes(UnsafeRawBufferPointer)
         case ended
@@ -15,7 +15,7 @@ final class ClientConnection: @unchecked Sendable {
     }
 
     private static let readBytes = 64 * 1_024
-    /// Before a server whose queue is full is tried again: the system tells nobody that there is room.
+    /// The delay before retrying a server whose backlog is full. The kernel does not signal when it has space again.
     private static let pause = Duration.milliseconds(20)
 
     let endpoint: WebEndpoint
@@ -25,16 +25,16 @@ final class ClientConnection: @unchecked Sendable {
     private var deadline: Deadline?
     private var descriptor: CInt = -1
     private var watch: Watch?
-    /// TLS, once the socket is connected; nil where there is none.
+    /// The TLS session, once the socket is connected. Nil without TLS.
     private var secure: SecureStream?
-    /// Bytes may go to and fro.
+    /// The connection and any TLS handshake are complete.
     private var isConnected = false
     private var output = OutputQueue()
     private var receive: ((Event) -> Void)?
 
     /// - Parameters:
-    ///   - language: what is spoken behind TLS, as ALPN names it.
-    ///   - patience: how long the server may take to accept the connection; nil: as long as the system waits.
+    ///   - alpn: the application protocol to negotiate over TLS.
+    ///   - connectTimeout: nil uses the system's limit.
     init(to endpoint: WebEndpoint, on loop: EventLoop, speaking language: String = "http/1.1", patience: Duration? = nil) {
         self.endpoint = endpoint
         self.loop = loop
@@ -42,7 +42,7 @@ final class ClientConnection: @unchecked Sendable {
         self.patience = patience
     }
 
-    /// False when the server has closed it, or has said something that nobody asked for.
+    /// False if the server has closed the connection or sent unsolicited data.
     var isUsable: Bool {
         var byte: UInt8 = 0
         return watch != nil && recv(descriptor, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT)) < 0 && errno == EAGAIN
@@ -52,7 +52,7 @@ final class ClientConnection: @unchecked Sendable {
         didSet { if isReading != oldValue { updateInterest() } }
     }
 
-    /// - Parameter receive: called until the connection is closed, rests, or starts anew; not from within `start`.
+    /// - Parameter receive: called until the connection closes, becomes idle or starts another request. Never called from within `start`.
     func start(_ request: [UInt8], _ receive: @escaping (Event) -> Void) {
         self.receive = receive
         output.append(request)
@@ -63,13 +63,13 @@ final class ClientConnection: @unchecked Sendable {
         }
     }
 
-    /// Sends more, behind what is under way.
+    /// Queues more bytes for sending.
     func send(_ bytes: [UInt8]) {
         output.append(bytes)
         if isConnected, watch != nil { flush() }
     }
 
-    /// Nothing is under way. `gone` is called when the server closes the connection meanwhile.
+    /// Marks the connection as idle. `gone` is called if the server closes it.
     func rest(_ gone: @escaping () -> Void) {
         receive = { [self] _ in
             close()
@@ -95,7 +95,7 @@ final class ClientConnection: @unchecked Sendable {
     private func connect() throws(SystemError) {
         if let patience, deadline == nil {
             deadline = loop.schedule(after: patience) { [weak self] in
-                self?.end(.failed(.unreachable(reason: "nobody accepted the connection within \(patience)")))
+                self?.end(.failed(.unreachable(reason: "the connection attempt timed out after \(patience)")))
             }
         }
         do throws(SystemError) { descriptor = try endpoint.startConnecting() } catch {
@@ -111,7 +111,7 @@ final class ClientConnection: @unchecked Sendable {
         }
     }
 
-    /// Whoever waits for an answer has a time-out of its own, and closes this.
+    /// The caller has its own timeout and closes the connection, which ends the retries.
     private func tryAgain() {
         guard receive != nil, watch == nil else { return }
         do throws(SystemError) { try connect() } catch { end(.failed(.unreachable(reason: error.reason))) }
@@ -122,16 +122,16 @@ final class ClientConnection: @unchecked Sendable {
             greet()
             guard isConnected else { return }
             receive?(.connected)
-            // What comes next is told again.
+            // The loop reports any other readiness again.
             return flush()
         }
         if readiness.contains(.writable) { flush() }
         guard let watch else { return }
-        // Without interest, a hang-up is told only when nothing will work any more; then what is left is read whether it is wanted or not.
+        // While reading is paused, a hang-up is reported only when the connection is dead. The remaining bytes are then read regardless.
         if readiness.contains(.hungUp) || readiness.contains(.readable) && watch.interest.contains(.readable) { read() }
     }
 
-    /// Looks how connecting went, and agrees on TLS.
+    /// Checks the result of connecting and advances the TLS handshake.
     private func greet() {
         if secure == nil {
             endWaiting()
@@ -154,7 +154,7 @@ final class ClientConnection: @unchecked Sendable {
                 switch secure.receive(into: buffer) {
                 case .bytes(let count): receive?(.bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count])))
                 case .nothing: break
-                // What is here would be told again and again. `flush` asks for it once more.
+                // Pending input would wake the loop repeatedly. `flush` restores the read interest.
                 case .mustSend: watch?.interest = .writable
                 case .ended: end(.ended)
                 case .refused(let reason): end(.failed(.refused(reason: reason)))
@@ -181,14 +181,14 @@ final class ClientConnection: @unchecked Sendable {
                 count = send(vectors)
                 return max(0, count)
             }
-            // A server that refuses early reads no further: its answer is there all the same.
+            // A server that rejects a request early stops reading, but its response is still readable.
             if count < 0 { output.removeAll() }
             if count <= 0 { break }
         }
         updateInterest()
     }
 
-    /// Says how many bytes were taken: 0 when the socket is full, -1 when the server takes no more.
+    /// Returns the number of bytes sent: 0 if the socket buffer is full, or -1 if the server accepts no more.
     private func send(_ vectors: UnsafeBufferPointer<iovec>) -> Int {
         if let secure { return secure.send(vectors) }
         while true {
@@ -197,7 +197,7 @@ final class ClientConnection: @unchecked Sendable {
         }
     }
 
-    /// While the reader rests the end of the connection can wait as well: it would be told again and again.
+    /// While reading is paused, hang-ups are ignored too, because they would wake the loop repeatedly.
     private func updateInterest() {
         guard isConnected else { return }
         var interest: Readiness = isReading ? [.readable, .hungUp] : []

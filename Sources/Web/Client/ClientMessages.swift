@@ -1,20 +1,20 @@
 import PatinaCore
 import PatinaIO
 
-/// A request that this program sends. The host, the length and the connection are added.
+/// An outgoing HTTP request. The client adds the host, length and connection headers.
 ///
-/// Whatever its parts are made of, one request is sent or none: what could be read as anything else is refused when it is written.
+/// Encoding validates every part, so no input can make the bytes parse as anything but this one request.
 public struct ClientRequest: Hashable, Sendable {
     /// `GET`, `POST` and so on.
     public var method: String
-    /// Path and query, encoded as they have to be.
+    /// The percent-encoded path and query.
     public var target: String
-    /// What it names as its host; nil: the endpoint.
+    /// The Host header. Nil uses the endpoint's.
     public var host: String?
     public var fields: [HeaderField]
-    /// Nil for a request that has none.
+    /// Nil for a request without a body.
     public var body: [UInt8]?
-    /// The connection is a new one, and ends with the answer.
+    /// Uses a new connection and closes it after the response.
     public var isAlone = false
 
     public init(_ method: String, _ target: String, fields: [HeaderField] = [], body: [UInt8]? = nil) {
@@ -24,38 +24,38 @@ public struct ClientRequest: Hashable, Sendable {
         self.body = body
     }
 
-    /// Those that say where the request ends and whom it is for, which is not left to `fields`.
+    /// Framing and routing headers, which `fields` must not set.
     private static let ownFields: Set = ["host", "content-length", "transfer-encoding", "connection"]
 
-    /// Whether it can be sent.
+    /// Validates the request.
     ///
-    /// - Throws: `unsendable`, with what is wrong.
+    /// - Throws: `unsendable`, with the reason.
     public func check() throws(HTTPClientError) {
         guard !method.isEmpty, method.utf8.allSatisfy(Octets.isToken) else {
             throw .unsendable(reason: "the method must be a word such as GET, not \(Self.shown(method))")
         }
         guard target.hasPrefix("/") || target == "*", target.utf8.allSatisfy(Octets.isTarget) else {
             throw .unsendable(
-                reason: "the path must begin with a slash and have neither blanks nor control characters: \(Self.shown(target))")
+                reason: "the path must begin with a slash and contain no spaces or control characters: \(Self.shown(target))")
         }
         guard host?.utf8.allSatisfy(Octets.isTarget) ?? true else {
-            throw .unsendable(reason: "the host has characters that no host has: \(Self.shown(host ?? ""))")
+            throw .unsendable(reason: "the host contains invalid characters: \(Self.shown(host ?? ""))")
         }
         for field in fields {
             guard !field.name.isEmpty, field.name.utf8.allSatisfy(Octets.isToken) else {
-                throw .unsendable(reason: "the name of a header has characters that cannot stand there: \(Self.shown(field.name))")
+                throw .unsendable(reason: "a header name contains invalid characters: \(Self.shown(field.name))")
             }
             guard !Self.ownFields.contains(field.name.lowercased()) else {
                 throw .unsendable(reason: "the header \(field.name) is added by the client itself")
             }
-            // The value may be a secret.
+            // The value may be a secret, so the message omits it.
             guard field.value.utf8.allSatisfy(Octets.isValue) else {
                 throw .unsendable(reason: "the value of the header \(field.name) has control characters")
             }
         }
     }
 
-    /// A text as it can stand in a message, shortened.
+    /// Shortens and quotes a string for an error message.
     private static func shown(_ text: String) -> String { String(text.prefix(100)).debugDescription }
 
     /// - Throws: `unsendable`.
@@ -69,10 +69,10 @@ public struct ClientRequest: Hashable, Sendable {
     }
 }
 
-/// The beginning of an answer.
+/// The status and headers of a received response.
 public struct ClientResponseHead: Hashable, Sendable {
     public var status: Int
-    /// In their order, the names in lower case.
+    /// In order, with names in lower case.
     public var fields: [HeaderField]
 
     /// The value of the first field of that name.
@@ -82,21 +82,21 @@ public struct ClientResponseHead: Hashable, Sendable {
     package var errorCode: ErrorCode? { value(of: ErrorHeader.code).map(ErrorCode.init(rawValue:)) }
 }
 
-/// Why there is no answer, or not all of it.
+/// Why an HTTP request produced no complete response.
 public enum HTTPClientError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Nothing was sent: the request is none.
+    /// The request is invalid and was not sent.
     case unsendable(reason: String)
-    /// No connection: nobody listens there, for example.
+    /// The connection could not be established.
     case unreachable(reason: String)
-    /// Client and server did not agree on TLS: one does not accept the other's certificate, for example.
+    /// The TLS handshake failed, for example because one side rejected the other's certificate.
     case refused(reason: String)
     case timedOut
     case cancelled
-    /// The connection ended before the answer did.
+    /// The connection closed before the response was complete.
     case cutOff(reason: String)
-    /// What came is not HTTP.
+    /// The response is not valid HTTP.
     case malformed(String)
-    /// More than was asked for, in bytes.
+    /// The response exceeds the caller's limit, in bytes.
     case tooLong(limit: Int)
 
     public var description: String {
@@ -104,10 +104,10 @@ public enum HTTPClientError: Error, Hashable, Sendable, CustomStringConvertible 
         case .unsendable(let reason): "the request cannot be sent: \(reason)"
         case .unreachable(let reason): reason
         case .refused(let reason): "TLS failed: \(reason)"
-        case .timedOut: "no answer in time"
-        case .cancelled: "the request was given up"
-        case .cutOff(let reason): "the answer was cut off: \(reason)"
-        case .malformed(let reason): "the answer is not HTTP: \(reason)"
+        case .timedOut: "the request timed out"
+        case .cancelled: "the request was cancelled"
+        case .cutOff(let reason): "the response was cut off: \(reason)"
+        case .malformed(let reason): "the response is not HTTP: \(reason)"
         case .tooLong(let limit): "more than \(limit) bytes"
         }
     }

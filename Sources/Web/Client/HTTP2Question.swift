@@ -1,10 +1,10 @@
 import CNghttp2
 import PatinaIO
 
-/// An answer over HTTP/2, as a whole.
+/// A complete HTTP/2 response.
 public struct HTTP2Answer: Hashable, Sendable {
     public var status = 0
-    /// In their order, the names in lower case. Those behind the body come last.
+    /// In order, with names in lower case. Trailers come last.
     public var fields: [HeaderField] = []
     public var body: [UInt8] = []
 
@@ -12,16 +12,16 @@ public struct HTTP2Answer: Hashable, Sendable {
     public func value(of name: String) -> String? { fields.last { $0.name == name }?.value }
 }
 
-/// One question over HTTP/2, as the client's side of a new connection sees it: libnghttp2 for the frames.
+/// The client side of one HTTP/2 request or ping on a new connection. libnghttp2 does the framing.
 ///
-/// Unchecked because the compiler does not know that it belongs to the loop of its connection.
+/// Unchecked because the compiler does not know that only the connection's loop uses it.
 final class HTTP2Question: @unchecked Sendable {
     enum Content: Sendable {
         case ping
         case request(ClientRequest)
     }
 
-    /// Bytes of an answer, its fields included.
+    /// The maximum size of a response, including its headers.
     private static let limit = 1_024 * 1_024
 
     private var session: OpaquePointer?
@@ -51,9 +51,9 @@ final class HTTP2Question: @unchecked Sendable {
         }
     }
 
-    /// What became of the question; nil while the answer is not whole.
+    /// The result, or nil while the response is incomplete.
     ///
-    /// - Parameter send: given what the server is to be told.
+    /// - Parameter send: receives the bytes to send to the server.
     func receive(_ event: ClientConnection.Event, _ send: ([UInt8]) -> Void) -> Result<HTTP2Answer, HTTPClientError>? {
         switch event {
         case .connected:
@@ -65,7 +65,7 @@ final class HTTP2Question: @unchecked Sendable {
             let count = nghttp2_session_mem_recv(session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
             if let result { return result }
             send(output())
-            // After what is no frame the library has said goodbye, and wants nothing more.
+            // After an invalid frame, libnghttp2 sends GOAWAY and stops reading.
             return count < 0 || nghttp2_session_want_read(session) == 0 ? .failure(.malformed("it does not speak HTTP/2")) : nil
         }
     }

@@ -1,11 +1,11 @@
 import PatinaCore
 
-/// Sends requests over HTTP/1.1 and waits for the answers on the calling thread: for programs that do one thing at a time.
+/// A blocking HTTP/1.1 client, for callers that do one thing at a time.
 public struct HTTPClient: Sendable {
     public let endpoint: WebEndpoint
-    /// How long connecting, and each wait for more of an answer, may take; nil: for ever.
+    /// The limit for connecting and for each wait for data. Nil means no limit.
     public var timeout: Duration?
-    /// How long the server may take to accept the connection; then it is `unreachable`. Nil: that counts as any wait.
+    /// A separate limit for connecting, after which the server counts as `unreachable`. Nil uses `timeout`.
     public var patience: Duration?
 
     public init(_ endpoint: WebEndpoint, timeout: Duration? = .seconds(120)) {
@@ -15,7 +15,7 @@ public struct HTTPClient: Sendable {
 
     public init(address: Address, timeout: Duration? = .seconds(120)) { self.init(.plain(address), timeout: timeout) }
 
-    /// Sends a request on a connection of its own, and returns when the answer begins. Nobody listening is told at once.
+    /// Sends a request on a new connection and returns when the response headers arrive. A refused connection fails at once.
     public func send(_ request: ClientRequest) throws(HTTPClientError) -> BlockingResponse {
         var request = request
         request.isAlone = true
@@ -26,7 +26,7 @@ public struct HTTPClient: Sendable {
     }
 }
 
-/// An answer that is read by the thread that asked. Letting it go ends the request.
+/// A response that the requesting thread reads with blocking calls. Releasing it aborts the request.
 public final class BlockingResponse {
     private static let readBytes = 64 * 1_024
 
@@ -65,7 +65,7 @@ public final class BlockingResponse {
         try result.get()
     }
 
-    /// The next part of the body, as it comes; nil at its end.
+    /// The next chunk of the body, or nil at the end.
     public func next() throws(HTTPClientError) -> [UInt8]? {
         if let rest = lines.rest() { return rest }
         var body: [UInt8] = []
@@ -73,9 +73,9 @@ public final class BlockingResponse {
         return body.isEmpty ? nil : body
     }
 
-    /// The next line of the body, without its line feed; nil at the end.
+    /// The next line of the body without its line feed, or nil at the end.
     ///
-    /// - Parameter limit: bytes of a line at most.
+    /// - Parameter limit: the maximum line length in bytes.
     public func nextLine(limit: Int = 64 * 1_024 * 1_024) throws(HTTPClientError) -> [UInt8]? {
         while true {
             if let line = try lines.next(limit: limit) { return line }
@@ -86,9 +86,9 @@ public final class BlockingResponse {
         }
     }
 
-    /// All of the body that was not read yet.
+    /// The unread rest of the body.
     ///
-    /// - Parameter limit: bytes at most.
+    /// - Parameter limit: the maximum size in bytes.
     public func collect(limit: Int = 64 * 1_024 * 1_024) throws(HTTPClientError) -> [UInt8] {
         var result: [UInt8] = []
         while let part = try next() {

@@ -1,25 +1,26 @@
 import PatinaCore
 import PatinaIO
 
-/// Finds out whether servers work. Each question goes over a new connection: one that is kept says only that some old one works.
+/// The client for service health checks. Each probe uses a new connection, because a reused one proves only that an old connection still
+/// works.
 ///
-/// Over TLS a server may be older than this program's own clients let it be: others reach it all the same.
+/// It accepts older TLS versions than Patina's other clients do, because the service's own clients may accept them.
 ///
-/// A host may have several addresses: they are tried in turn until one accepts the connection, each for its share of the time. Cancelling
-/// the task gives up.
+/// A host's addresses are tried in order until one accepts the connection, each for its share of the timeout. Cancelling the task aborts
+/// the probe.
 public struct ProbeClient: Sendable {
     private let loop: EventLoop
     private let client: AsyncHTTPClient
 
-    /// - Parameter loop: must outlive the client and its answers.
+    /// - Parameter loop: must outlive the client and its responses.
     public init(loop: EventLoop = .shared) {
         self.loop = loop
         client = AsyncHTTPClient(loop: loop)
     }
 
-    /// Connects, and says nothing.
+    /// Connects without sending anything.
     ///
-    /// - Parameter patience: for all addresses together.
+    /// - Parameter timeout: for all addresses together.
     public func connect(to endpoints: [WebEndpoint], patience: Duration) async throws(HTTPClientError) {
         try await first(of: endpoints, patience) { (endpoint, patience) throws(HTTPClientError) in
             let conversation = Conversation<Void>(loop: loop)
@@ -29,9 +30,9 @@ public struct ProbeClient: Sendable {
         }
     }
 
-    /// Sends a request over HTTP/1.1, and returns when the answer begins.
+    /// Sends an HTTP/1.1 request and returns when the response headers arrive.
     ///
-    /// - Parameter patience: for everything, the body of the answer included.
+    /// - Parameter timeout: for the whole probe, including the response body.
     public func send(
         _ request: ClientRequest, to endpoints: [WebEndpoint], patience: Duration
     ) async throws(HTTPClientError) -> AsyncResponse {
@@ -43,9 +44,9 @@ public struct ProbeClient: Sendable {
         }
     }
 
-    /// Sends a request over HTTP/2, and returns its whole answer.
+    /// Sends an HTTP/2 request and returns the complete response.
     ///
-    /// - Parameter patience: for all addresses together, until one accepts the connection.
+    /// - Parameter timeout: for connecting, across all addresses.
     public func ask(
         _ request: ClientRequest, of endpoints: [WebEndpoint], patience: Duration
     ) async throws(HTTPClientError) -> HTTP2Answer {
@@ -53,9 +54,9 @@ public struct ProbeClient: Sendable {
         return try await converse(.request(request), endpoints, patience)
     }
 
-    /// Sends a ping over HTTP/2, and returns when it is answered.
+    /// Sends an HTTP/2 ping and returns when it is acknowledged.
     ///
-    /// - Parameter patience: for all addresses together, until one accepts the connection.
+    /// - Parameter timeout: for connecting, across all addresses.
     public func ping(_ endpoints: [WebEndpoint], patience: Duration) async throws(HTTPClientError) {
         _ = try await converse(.ping, endpoints, patience)
     }
@@ -73,8 +74,8 @@ public struct ProbeClient: Sendable {
         }
     }
 
-    /// What one of the endpoints gives. Only who accepts no connection is followed by the next. When none does, the reason of the first is
-    /// told: the resolver has put the best in front.
+    /// Tries each endpoint until one accepts the connection. If none does, throws the first error, because the resolver sorts the best
+    /// address first.
     private func first<Answer>(
         of endpoints: [WebEndpoint], _ patience: Duration,
         _ attempt: (WebEndpoint, Duration) async throws(HTTPClientError) -> Answer
@@ -89,13 +90,13 @@ public struct ProbeClient: Sendable {
                 failure = failure ?? error
             }
         }
-        throw failure ?? .unreachable(reason: "it has no address")
+        throw failure ?? .unreachable(reason: "the host has no address")
     }
 }
 
-/// What a client and a server say on a connection of their own, until the client knows what it wants to.
+/// Drives one probe on a dedicated connection until it has a result.
 ///
-/// Unchecked because the compiler does not know that everything belongs to the loop.
+/// Unchecked because the compiler does not know that only the loop's thread uses it.
 private final class Conversation<Answer: Sendable>: @unchecked Sendable {
     private let loop: EventLoop
     private var connection: ClientConnection?
@@ -104,7 +105,7 @@ private final class Conversation<Answer: Sendable>: @unchecked Sendable {
 
     init(loop: EventLoop) { self.loop = loop }
 
-    /// - Parameter step: called on the loop with what happens, until it gives a result. The connection is closed then.
+    /// - Parameter step: called on the loop with each event until it returns a result. The connection is then closed.
     func hold(
         _ connection: ClientConnection,
         _ step: @escaping @Sendable (ClientConnection, ClientConnection.Event) -> Result<Answer, HTTPClientError>?

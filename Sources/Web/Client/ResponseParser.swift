@@ -1,6 +1,6 @@
-/// Reads the answer to one request over HTTP/1.1: takes bytes, gives the head and the body.
+/// An incremental parser for one HTTP/1.1 response.
 struct ResponseParser {
-    /// Bytes of an answer's head at most.
+    /// The maximum size of the status line and headers.
     static let headBytes = 64 * 1_024
 
     private enum State {
@@ -15,15 +15,15 @@ struct ResponseParser {
     private let isHeadOnly: Bool
     private var pending: [UInt8] = []
     private(set) var head: ClientResponseHead?
-    /// True when another request may follow on the connection.
+    /// True if the connection can be reused.
     private(set) var isPersistent = true
 
-    /// - Parameter method: of the request: the answer to `HEAD` has no body.
+    /// - Parameter method: the request's method. A response to `HEAD` has no body.
     init(method: String) { isHeadOnly = method == "HEAD" }
 
     var isDone: Bool { if case .done = state { true } else { false } }
 
-    /// - Parameter body: gets the bytes of the body behind what it has.
+    /// - Parameter body: the body bytes are appended to it.
     mutating func receive(_ bytes: UnsafeRawBufferPointer, into body: inout [UInt8]) throws(HTTPClientError) {
         var rest = bytes
         if case .head = state {
@@ -33,7 +33,7 @@ struct ResponseParser {
                 pending.removeFirst(end)
             }
             guard head != nil else {
-                guard pending.count <= Self.headBytes else { throw .malformed("its head has no end") }
+                guard pending.count <= Self.headBytes else { throw .malformed("its headers are too long") }
                 return
             }
             let behind = pending
@@ -62,11 +62,11 @@ struct ResponseParser {
             return
         case .done, .head: break
         }
-        // Nobody asked for more: what comes next could not be told from an answer.
+        // Extra bytes could be mistaken for the next response.
         if !rest.isEmpty { isPersistent = false }
     }
 
-    /// The connection has ended.
+    /// Reports that the connection has closed.
     mutating func end() throws(HTTPClientError) {
         isPersistent = false
         switch state {
@@ -76,7 +76,7 @@ struct ResponseParser {
         }
     }
 
-    /// Where the head ends, with its empty line. Simple servers end their lines with LF alone.
+    /// The offset after the empty line that ends the head. Simple servers end lines with LF alone.
     private static func headEnd(_ bytes: [UInt8]) -> Int? {
         var position = 0
         while let feed = bytes[position...].firstIndex(of: Octets.lf) {
@@ -97,22 +97,22 @@ struct ResponseParser {
         else { throw .malformed("no status line") }
         var fields: [HeaderField] = []
         for line in lines.dropFirst() where !line.isEmpty {
-            // A line that begins with a blank goes on with the value before (RFC 9112, section 5.2).
+            // A line that starts with whitespace continues the previous value (RFC 9112, section 5.2).
             if line.first == 0x20 || line.first == 0x09, let last = fields.indices.last {
                 let more = Self.trimmed(line)
-                // Where it is: thousands of lines would copy it as often.
+                // Appends in place, so that thousands of continuation lines do not each copy the value.
                 if !fields[last].value.isEmpty, !more.isEmpty { fields[last].value += " " }
                 fields[last].value += more
                 continue
             }
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")), colon > line.startIndex, line[..<colon].allSatisfy(Octets.isToken)
             else {
-                throw .malformed("a field without a name")
+                throw .malformed("a header has no name")
             }
             fields.append(
                 HeaderField(String(decoding: line[..<colon].map(Octets.lowercased), as: UTF8.self), Self.trimmed(line[(colon + 1)...])))
         }
-        // Interim answers, 100 for example, are followed by the one that counts.
+        // Interim responses such as 100 precede the final one.
         guard status >= 200 else { return }
         let head = ClientResponseHead(status: status, fields: fields)
         isPersistent = words[0].last == UInt8(ascii: "1") && head.value(of: "connection")?.lowercased() != "close"
@@ -138,14 +138,14 @@ struct ResponseParser {
     }
 }
 
-/// Cuts a body into lines as it comes.
+/// Splits a body into lines as it arrives.
 struct LineCutter {
     private(set) var bytes: [UInt8] = []
     private var start = 0
     private var searched = 0
 
     mutating func append(_ piece: [UInt8]) {
-        // Once for each piece, not for each line: moving what is left costs its length.
+        // Compacts once per chunk, not once per line, because compacting copies the remainder.
         if start > 0 {
             bytes.removeFirst(start)
             searched -= start
@@ -154,9 +154,9 @@ struct LineCutter {
         if bytes.isEmpty { bytes = piece } else { bytes += piece }
     }
 
-    /// The next whole line without its line feed.
+    /// The next complete line without its line feed.
     ///
-    /// - Parameter limit: bytes of a line at most.
+    /// - Parameter limit: the maximum line length in bytes.
     mutating func next(limit: Int) throws(HTTPClientError) -> [UInt8]? {
         if let feed = bytes[searched...].firstIndex(of: Octets.lf) {
             defer { (start, searched) = (feed + 1, feed + 1) }
@@ -167,12 +167,12 @@ struct LineCutter {
         return nil
     }
 
-    /// What stands behind the last line feed; nil when nothing does.
+    /// The bytes after the last line feed, or nil if there are none.
     mutating func rest() -> [UInt8]? {
         defer { self = LineCutter() }
         return start < bytes.count ? Array(bytes[start...]) : nil
     }
 
-    /// The same as a line that lacks its end. Blanks alone are none: some servers send them while they have nothing to say.
+    /// The unterminated last line. Spaces alone do not count, because some servers send them as keep-alives.
     mutating func lastLine() -> [UInt8]? { rest().flatMap { $0.allSatisfy { $0 == 0x20 } ? nil : $0 } }
 }

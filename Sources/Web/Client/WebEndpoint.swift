@@ -3,7 +3,7 @@ import PatinaCore
 import PatinaIO
 import Synchronization
 
-/// Where a client finds a server, and how it speaks to it.
+/// A server's address and transport: plain TCP, TLS or a Unix socket.
 public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
     case plain(Address)
     /// Over TLS.
@@ -19,7 +19,7 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What requests name as their host.
+    /// The value of the Host header.
     var host: String {
         switch self {
         case .plain(let address): "\(address)"
@@ -28,9 +28,9 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Connects, and waits for it.
+    /// Connects, blocking until done.
     ///
-    /// - Parameter timeout: of connecting, and from then on of each `send` and `recv`, which fail with EAGAIN; nil: none.
+    /// - Parameter timeout: applies to connecting and to each later `send` and `recv`, which fail with EAGAIN. Nil means no limit.
     func connect(timeout: Duration?) throws(SystemError) -> CInt {
         switch self {
         case .plain(let address), .secure(let address, _): return try Sockets.connect(to: address, timeout: timeout)
@@ -38,9 +38,9 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// A non-blocking socket that is being connected; see `Sockets.startConnecting`.
+    /// Starts connecting a non-blocking socket; see `Sockets.startConnecting`.
     ///
-    /// - Throws: EAGAIN when it may be tried again soon.
+    /// - Throws: EAGAIN if a retry may succeed soon.
     func startConnecting() throws(SystemError) -> CInt {
         switch self {
         case .plain(let address), .secure(let address, _): return try Sockets.startConnecting(to: address)
@@ -48,9 +48,9 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// TLS on a connected socket that never waits; nil where there is none.
+    /// Creates the TLS session for a connected non-blocking socket. Nil without TLS.
     ///
-    /// - Parameter language: what is spoken behind it, as ALPN names it.
+    /// - Parameter alpn: the application protocol to negotiate.
     func secure(_ descriptor: CInt, speaking language: String = "http/1.1") throws(TLSFault) -> SecureStream? {
         guard case .secure(_, let trust) = self else { return nil }
         let role = SecureStream.Role.client(
@@ -58,34 +58,34 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
         return try SecureStream(trust.credentials, on: descriptor, as: role)
     }
 
-    /// The same for who asks only whether the server works: it may speak what GnuTLS speaks by default, as other programs do.
+    /// The same endpoint with GnuTLS's default protocol versions, for health checks of older servers.
     var takingOldServers: WebEndpoint {
         guard case .secure(let address, let trust) = self else { return self }
         return .secure(address, ServerTrust(takingOldServers: trust))
     }
 }
 
-/// What a client of HTTPS demands of the server, and what it shows itself. Two are equal when they demand and show the same.
+/// An HTTPS client's TLS settings: how it verifies the server, and its own certificate. Equal settings can share connections.
 public final class ServerTrust: Hashable, Sendable {
-    /// How long what the system trusts is believed to be the same. To read it takes milliseconds and megabytes.
+    /// How long the system trust store is cached. Loading it takes milliseconds and megabytes.
     private static let lifetime = Duration.seconds(600)
     private static let system = Mutex<(credentials: StreamCredentials, read: ContinuousClock.Instant)?>(nil)
-    /// Of clients that demand nothing.
+    /// The credentials of clients that do not verify the server.
     private static let none = Mutex<StreamCredentials?>(nil)
 
-    /// The name or IP address that the server's certificate must have. Servers are told it.
+    /// The name or IP address that the server's certificate must have. A name is also sent by SNI.
     public let name: String
-    /// False: the server may show any certificate, also somebody else's.
+    /// If false, any certificate is accepted.
     let isVerified: Bool
-    /// Else the server has to speak what this program's own does.
+    /// If false, the server must support the same TLS versions and ciphers as Patina's server.
     let takesOldServers: Bool
     let credentials: StreamCredentials
 
-    /// Reads the files; blocks.
+    /// Reads the files, blocking the calling thread.
     ///
     /// - Parameters:
-    ///   - authority: whose certificates are trusted, PEM; nil: those that the system trusts.
-    ///   - client: shown when the server asks for a certificate.
+    ///   - authority: the PEM file of the trusted CA. Nil uses the system trust store.
+    ///   - client: the certificate to present if the server requests one.
     public init(name: String, authority: String? = nil, client: TLSKeyFiles? = nil) throws(TLSFault) {
         self.name = name
         isVerified = true
@@ -105,9 +105,9 @@ public final class ServerTrust: Hashable, Sendable {
         }
     }
 
-    /// Trusts whoever answers: for checks, which send nothing worth hiding.
+    /// Accepts any certificate. For health checks, which send nothing secret.
     ///
-    /// - Parameter name: the one that the server is asked for.
+    /// - Parameter name: the server name to send by SNI.
     public init(unverified name: String) throws(TLSFault) {
         self.name = name
         isVerified = false
@@ -127,7 +127,7 @@ public final class ServerTrust: Hashable, Sendable {
         credentials = other.credentials
     }
 
-    /// One for all who trust the system alone.
+    /// The shared credentials of all clients that use only the system trust store.
     private static func systemCredentials() throws(TLSFault) -> StreamCredentials {
         try system.withLock { (system) throws(TLSFault) in
             if let system, system.read.duration(to: .now) < lifetime { return system.credentials }

@@ -1,10 +1,10 @@
 import Glibc
 import Synchronization
 
-/// When an answer was made, as its field `date` says (RFC 9110, section 6.6.1). The text is made once a second, for all connections.
+/// Formats the `date` response header (RFC 9110, section 6.6.1) once per second for all connections.
 final class AnswerDate: Sendable {
     static let current = AnswerDate { time(nil) }
-    /// Bytes of the text.
+    /// The length of the formatted date in bytes.
     static let length = 29
 
     private let clock: @Sendable () -> Int
@@ -13,7 +13,7 @@ final class AnswerDate: Sendable {
     /// - Parameter clock: seconds since 1970.
     init(_ clock: @escaping @Sendable () -> Int) { self.clock = clock }
 
-    /// Gives the text of this second to `body`, which must not take long.
+    /// Passes the current date to `body`, which runs under a lock and must be quick.
     func withText(_ body: (UnsafeRawBufferPointer) -> Void) {
         let second = clock()
         latest.withLock { latest in

@@ -1,12 +1,11 @@
 import Synchronization
 
-/// Bounds the bytes of all request bodies in memory, over all connections of a server.
+/// Limits the total memory of request bodies across all connections of a server.
 ///
-/// Bytes that are here already count at once; whoever is over the bound then stops reading until others were answered. One body is let
-/// through all the same, so that bodies which wait for each other come to an end. Together there are never more than `limit` bytes, one
-/// body, and what each connection reads at a time.
+/// Received bytes count at once. A connection that is over the limit stops reading until other requests complete. One body is always
+/// allowed to continue, so waiting bodies cannot deadlock. Memory never exceeds `limit`, plus one body, plus one read per connection.
 final class BodyBudget: Sendable {
-    /// A body that is being read.
+    /// Identifies a body that is being read.
     struct Owner: Hashable, Sendable {
         let session: ObjectIdentifier
         let number: Int32
@@ -18,10 +17,10 @@ final class BodyBudget: Sendable {
     }
 
     private let limit: Int
-    /// Of long heads that are not whole yet: they have a bound of their own, as long as that of bodies.
+    /// The bytes of long, incomplete request heads. They have a separate limit of the same size.
     private let heads = Atomic<Int>(0)
     private let used = Atomic<Int>(0)
-    /// True when somebody waits or is let through: the usual case needs no lock.
+    /// True while a body is waiting or is allowed past the limit. Otherwise no lock is needed.
     private let isTight = Atomic<Bool>(false)
     private let state = Mutex(State())
 
@@ -29,18 +28,18 @@ final class BodyBudget: Sendable {
 
     var bytes: Int { used.load(ordering: .relaxed) }
 
-    /// Counts more or fewer bytes of heads that are not whole. False when there is no room for them.
+    /// Adjusts the count of incomplete head bytes. Returns false if it exceeds the limit.
     func addHead(_ count: Int) -> Bool { heads.add(count, ordering: .relaxed).newValue <= limit }
 
-    /// Counts bytes that have come.
+    /// Counts received body bytes.
     func add(_ count: Int) { used.add(count, ordering: .sequentiallyConsistent) }
 
-    /// True when `owner` may read on. Otherwise `wake` is called, on any thread, when it is worth another try.
+    /// True if `owner` may keep reading. Otherwise `wake` is called later, on any thread, when it should try again.
     func mayRead(_ owner: Owner, wake: @escaping @Sendable () -> Void) -> Bool {
         if used.load(ordering: .sequentiallyConsistent) <= limit { return true }
         return state.withLock { state in
             isTight.store(true, ordering: .sequentiallyConsistent)
-            // Looked at once more: who gave bytes back before the flag was set has woken nobody.
+            // Checks again: a thread that released bytes before the flag was set woke no waiter.
             if used.load(ordering: .sequentiallyConsistent) <= limit { return true }
             if state.favourite == nil { state.favourite = owner }
             if state.favourite == owner { return true }
@@ -49,7 +48,7 @@ final class BodyBudget: Sendable {
         }
     }
 
-    /// Takes back the bytes of a body that was answered or given up.
+    /// Releases the bytes of a completed or abandoned request.
     func remove(_ count: Int, of owner: Owner) {
         used.subtract(count, ordering: .sequentiallyConsistent)
         guard isTight.load(ordering: .sequentiallyConsistent) else { return }

@@ -1,8 +1,8 @@
 import Glibc
 
-/// A client's connection that stands on memory: what a request costs without the system's part. For handlers that answer at once.
+/// An in-memory connection, for measuring the cost of a request without system calls. The handler must respond synchronously.
 package final class MemoryConnection {
-    /// Unchecked: there is one thread.
+    /// Unchecked because only one thread uses it.
     private final class Transport: ByteTransport, @unchecked Sendable {
         var taken: [UInt8] = []
 
@@ -23,13 +23,13 @@ package final class MemoryConnection {
 
     deinit { connection.close() }
 
-    /// What the client got since it last sent something.
+    /// The bytes sent to the client since its last input.
     package var answer: [UInt8] {
         get { transport.taken }
         set { transport.taken = newValue }
     }
 
-    /// Bytes of the client have come.
+    /// Delivers bytes from the client.
     package func receive(_ bytes: [UInt8]) {
         transport.taken.removeAll(keepingCapacity: true)
         _ = bytes.withUnsafeBytes { connection.receive($0) }

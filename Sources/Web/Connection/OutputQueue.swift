@@ -1,20 +1,19 @@
 import Glibc
 
-/// Bytes on their way to a client, in their order. Small ones are put together, so that they leave in one system call; large ones are
-/// kept as they are and never copied.
+/// A queue of outgoing bytes. Small writes are coalesced into one system call; large arrays are queued without copying.
 struct OutputQueue {
-    /// From this size on, an array is kept and not copied.
+    /// Arrays of at least this size are queued without copying.
     private static let keptBytes = 16 * 1_024
-    /// A buffer that has grown beyond this is given back once it is empty: thousands of idle connections keep theirs.
+    /// A larger buffer is freed when it empties, because thousands of idle connections each keep one.
     private static let spareBytes = 4 * 1_024
-    /// Pieces that go into one system call.
+    /// The maximum number of buffers in one system call.
     static let vectors = 8
 
     private var pieces: [[UInt8]] = []
     private var firstPiece = 0
-    /// Comes behind the pieces, and grows.
+    /// The coalescing buffer, which follows the pieces.
     private var tail: [UInt8] = []
-    /// What has left already of the first piece, or of the tail without pieces.
+    /// The bytes already sent from the first piece, or from the tail if there are no pieces.
     private var offset = 0
     private(set) var count = 0
 
@@ -57,14 +56,14 @@ struct OutputQueue {
         }
     }
 
-    /// Gives the first pieces to `send`, which says how many bytes it took of them.
+    /// Passes the first buffers to `send`, which returns the number of bytes that it consumed.
     mutating func drain(_ send: (UnsafeBufferPointer<iovec>) -> Int) {
         guard count > 0 else { return }
         let taken = withUnsafeTemporaryAllocation(of: iovec.self, capacity: Self.vectors) { gather(firstPiece, $0, 0, send) }
         remove(taken)
     }
 
-    /// Moves the first bytes into `buffer`, and says how many.
+    /// Moves the first bytes into `buffer` and returns their number.
     mutating func take(into buffer: UnsafeMutableRawBufferPointer) -> Int {
         var filled = 0
         drain { vectors in
@@ -93,7 +92,7 @@ struct OutputQueue {
     }
 
     private mutating func remove(_ taken: Int) {
-        precondition(taken <= count, "more bytes were sent than there are")
+        precondition(taken <= count, "more bytes were sent than were queued")
         count -= taken
         offset += taken
         while firstPiece < pieces.count, offset >= pieces[firstPiece].count {

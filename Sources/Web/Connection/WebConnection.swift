@@ -1,28 +1,29 @@
 import Glibc
 import Synchronization
 
-/// What a connection stands on: a socket, TLS on one, or a test's memory.
+/// The transport under a connection: a socket, TLS over a socket, or memory in tests.
 protocol ByteTransport: AnyObject, Sendable {
-    /// Takes as many bytes as it can without waiting; 0 when it is full, -1 when the client is gone. From any thread, one at a time.
+    /// Sends as many bytes as possible without blocking. Returns 0 if the transport is full, or -1 if the client is gone. Any thread may
+    /// call it, but calls must not overlap.
     func send(_ vectors: UnsafeBufferPointer<iovec>) -> Int
-    /// Has `WebConnection.resume` called on the loop, soon. From any thread.
+    /// Schedules `WebConnection.resume` on the loop. Any thread may call it.
     func wake()
 }
 
-/// A client's connection without its socket: finds out what it speaks, gives whole requests to the handler, and brings the answers back.
+/// A server connection without its socket. It detects the HTTP version, passes complete requests to the handler and sends the responses.
 ///
-/// The loop gives it bytes and time. Answers come from any thread and leave on the same, so that a small one costs no hop: that is why
-/// the session has a lock. It is never held while a handler runs.
+/// The event loop supplies input and time. Any thread can send a response directly, which saves a thread switch for small responses, so a
+/// lock guards the session. The lock is never held while a handler runs.
 ///
-/// Unchecked because the compiler cannot see that `lock` guards everything that changes.
+/// Unchecked because the compiler cannot see that `lock` guards all mutable state.
 final class WebConnection: ExchangeCarrier, @unchecked Sendable {
-    /// What the loop should do for the connection.
+    /// What the connection needs from the event loop.
     struct Wishes: Hashable {
         var wantsRead = true
         var wantsWrite = false
-        /// `resume` has something to do.
+        /// `resume` has work to do.
         var wantsTurn = false
-        /// All has been said.
+        /// Set when all output is sent and the connection should end.
         var ending: Ending?
     }
 
@@ -34,22 +35,22 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     private let lock = Mutex(())
     private let outbox: Outbox
     @exclusivity(unchecked) private var session: (any WebSession)?
-    /// The first bytes, as long as they could be the preface of HTTP/2.
+    /// The first bytes, while they could still be the HTTP/2 preface.
     private var preface: [UInt8] = []
     private var age = Duration.zero
-    /// Time since the transport last took something of what waits for it.
+    /// The time since the transport last accepted pending output.
     @exclusivity(unchecked) private var stalled = Duration.zero
     @exclusivity(unchecked) private var isBlocked = false
     @exclusivity(unchecked) private var isLost = false
-    /// The loop is at work here and will look at the wishes when it is done.
+    /// The loop is inside `drive` and will read the interest when it returns.
     @exclusivity(unchecked) private var isDriven = false
     @exclusivity(unchecked) private var isWoken = false
-    /// It speaks HTTP/1.1: nothing has to be read while a request is being answered. Set by the loop, with the first bytes.
+    /// True for HTTP/1.1, where nothing must be read while a request is handled. The loop sets it on the first bytes.
     @exclusivity(unchecked) private(set) var isSequential = false
-    /// What the loop was last told.
+    /// The interest that was last reported to the loop.
     @exclusivity(unchecked) private var wishes = Wishes()
 
-    /// - Parameter date: nil: answers say nothing of the time.
+    /// - Parameter date: nil omits the `date` header.
     init(limits: WebLimits, handler: any WebHandler, budget: BodyBudget, transport: any ByteTransport, date: AnswerDate? = nil) {
         outbox = Outbox(date: date)
         self.limits = limits
@@ -60,7 +61,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
 
     // MARK: On the loop
 
-    /// Bytes of the client have come.
+    /// Delivers bytes from the client.
     func receive(_ bytes: UnsafeRawBufferPointer) -> Wishes {
         drive {
             if let session { return session.receive(bytes) }
@@ -77,7 +78,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
         }
     }
 
-    /// The transport takes bytes again, or `wake` was asked for.
+    /// Called when the transport is writable again, or after `wake`.
     func resume(isWritable: Bool = false) -> Wishes {
         drive {
             isWoken = false
@@ -95,17 +96,17 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
         }
     }
 
-    /// True when no request is under way, and nothing waits for the client.
+    /// True if no request is in progress and no output is pending.
     var isIdle: Bool { lock.withLock { _ in outbox.output.isEmpty && session?.isIdle ?? true } }
 
-    /// Begins to end the connection, without hurting a request that was sent.
+    /// Starts closing the connection gracefully, letting requests in progress finish.
     ///
-    /// - Parameter isFinal: false to say so first, true a moment later.
+    /// - Parameter isFinal: false for the advance notice, true shortly afterwards.
     func drain(isFinal: Bool) -> Wishes {
         drive { if let session { session.drain(isFinal: isFinal) } else { lose() } }
     }
 
-    /// The client is gone, or is no longer wanted.
+    /// Closes the connection at once.
     func close() { _ = drive { lose() } }
 
     private struct Step {
@@ -114,7 +115,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
         var wishes: Wishes
     }
 
-    /// Runs `body`, gives the handler the requests that are whole now, and says what is wanted after that.
+    /// Runs `body`, passes any complete requests to the handler and returns the new interest.
     private func drive(_ body: () -> Void) -> Wishes {
         var step = lock.withLock { _ in
             isDriven = true
@@ -132,7 +133,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
 
     private func takeStep() -> Step {
         flush()
-        // Who does not read its answers gets no more of them.
+        // Backpressure: no further request is handled while the client is not reading its responses.
         let next = isLost || outbox.output.count >= limits.queuedBytes ? nil : session?.next()
         flush()
         if next == nil {
@@ -145,7 +146,8 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
     // MARK: Under the lock
 
     private func makeSession(_ version: Preface.Version) -> any WebSession {
-        // Not weakly: each reference to an object that has a weak one is counted the slow way. A socket lets go of this when it closes.
+        // A strong reference, because a weak one would slow all reference counting on the transport. The socket breaks the cycle when it
+        // closes.
         let wake: @Sendable () -> Void = { [transport] in transport.wake() }
         let session: any WebSession =
             switch version {
@@ -197,7 +199,7 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
 
     // MARK: From any thread
 
-    /// Does something for a handler, sends what came of it, and wakes the loop if that has to do anything about it.
+    /// Runs a handler's call on the session, sends the output, and wakes the loop if the interest changed.
     private func act<Result>(_ body: (any WebSession) -> Result) -> Result? {
         let (result, mustWake, notices) = lock.withLock { _ -> (Result?, Bool, Notices) in
             guard let session, !isLost else { return (nil, false, Notices()) }
@@ -218,13 +220,13 @@ final class WebConnection: ExchangeCarrier, @unchecked Sendable {
             session?.begin(number, head)
             return session?.isOpen(number) == false
         }
-        // Nothing follows with which it could leave.
+        // No chunk will follow to flush the head.
         if isWhole { _ = act { _ in } }
     }
     func finish(_ number: Int32) { _ = act { $0.finish(number) } }
     func abort(_ number: Int32) { _ = act { $0.abort(number) } }
     func release(_ number: Int32) {
-        // Mostly it has its answer, and there is nothing to do.
+        // The fast path: the exchange usually has its response already.
         if lock.withLock({ _ in isSequential && session?.isOpen(number) == false }) { return }
         _ = act { $0.release(number) }
     }

@@ -1,8 +1,8 @@
-/// Calls that are due once a connection's lock is free: whatever belongs to a handler may come back to the connection.
+/// Calls to run after the connection's lock is released, because handler code may call back into the connection.
 struct Notices {
     var isEmpty: Bool { calls.isEmpty && dropped == nil }
     private var calls: [@Sendable () -> Void] = []
-    /// Kept only to be let go outside of the lock.
+    /// Held only so that it is released outside the lock.
     private var dropped: (@Sendable () -> Void)?
 
     mutating func call(_ body: @escaping @Sendable () -> Void) { calls.append(body) }
@@ -15,62 +15,63 @@ struct Notices {
     func run() { for call in calls { call() } }
 }
 
-/// What a session has for its connection: bytes for the client, and calls for handlers.
+/// A session's pending output: bytes for the client and calls to handlers.
 final class Outbox {
     @exclusivity(unchecked) var output = OutputQueue()
     @exclusivity(unchecked) var notices = Notices()
-    /// What answers say of the time; nil where nobody knows it.
+    /// The source of the `date` header. Nil omits it.
     let date: AnswerDate?
 
     init(date: AnswerDate?) { self.date = date }
 }
 
-/// One side of a connection that speaks HTTP/1.1 or HTTP/2: takes and gives bytes, does no I/O, and knows no clock.
+/// The server's protocol state for an HTTP/1.1 or HTTP/2 connection. It consumes and produces bytes, and has no I/O or clock.
 ///
-/// Everything happens under the lock of its connection. Numbers tell the exchanges apart; what is asked about one that is over is ignored.
+/// All calls run under the connection's lock. Numbers identify exchanges, and calls for a finished exchange are ignored.
 protocol WebSession: AnyObject {
-    /// How the connection ends once the output has left; nil while it goes on.
+    /// How to end the connection once the output is sent. Nil while it stays open.
     var ending: Ending? { get }
-    /// False while more bytes could not be used. The end of the connection must be seen all the same.
+    /// False while more input could not be used. The caller must still detect a disconnect.
     var wantsRead: Bool { get }
-    /// True when `next` is to be asked again, though nothing came.
+    /// True if `next` should be called again even without new input.
     var hasMore: Bool { get }
-    /// True between requests: nothing would be lost with the connection.
+    /// True between requests, when closing the connection would lose nothing.
     var isIdle: Bool { get }
 
     func receive(_ bytes: UnsafeRawBufferPointer)
-    /// The next whole request, to be answered under its number.
+    /// The next complete request, with the number for its response.
     func next() -> (number: Int32, request: Request)?
 
     func respond(_ number: Int32, _ response: Response)
     func begin(_ number: Int32, _ head: ResponseHead)
-    /// False when nobody wants the bytes any more.
+    /// Returns false if the exchange is over.
     func write(_ number: Int32, _ bytes: [UInt8]) -> Bool
-    /// Called after `write`: true when the handler has to wait, and `wanted` is kept for later.
+    /// Called after `write`. Returns true if the handler must wait, and then stores `wanted`.
     func mustWait(_ number: Int32, _ wanted: @escaping @Sendable (WriteOutcome) -> Void) -> Bool
     func finish(_ number: Int32)
     func abort(_ number: Int32)
-    /// The handler has let go of the exchange.
+    /// The handler has released the exchange.
     func release(_ number: Int32)
-    /// Keeps what is to be done when the client leaves before its answer is complete. False when it has left: then it is to be done now.
+    /// Stores a callback for a disconnect before the response is complete. Returns false if the client is already gone, and the caller then
+    /// runs it.
     func setGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) -> Bool
     func isOpen(_ number: Int32) -> Bool
 
-    /// Appends what is to be sent and was held back until now, as long as there is little in the output.
+    /// Moves held-back data to the output queue while the queue has space.
     func pump()
-    /// Time has passed.
+    /// Advances the timeouts.
     func tick(_ elapsed: Duration)
-    /// Takes no new requests. `isFinal`: says so to clients that were only warned before.
+    /// Stops accepting new requests. With `isFinal`, confirms this to clients that had only an advance notice.
     func drain(isFinal: Bool)
-    /// The connection is lost.
+    /// Called when the connection is lost.
     func close()
 }
 
 enum Ending: Hashable, Sendable {
-    /// The client has said all that it wanted to.
+    /// Close at once. The client has finished sending.
     case close
-    /// The client may still be sending: it sees the answer only if that is taken from it for a while.
+    /// The client may still be sending. Its input must be drained for a while, or it would not see the response.
     case linger
-    /// The client has to see that there would have been more, and only a reset says so: the end of the connection is that of the answer.
+    /// Reset the connection. A normal close would mark the end of the body and hide that the response is incomplete.
     case reset
 }

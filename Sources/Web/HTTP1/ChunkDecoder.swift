@@ -1,19 +1,19 @@
-/// Takes a chunked body apart (RFC 9112, section 7.1). Extensions and trailers are checked and dropped.
+/// Decodes a chunked body (RFC 9112, section 7.1). Extensions and trailers are validated and discarded.
 struct ChunkDecoder {
     private enum State {
-        /// In the size; whether it has a digit yet.
+        /// In the chunk size. The payload says whether a digit was read.
         case size(Bool)
         case chunkExtension, sizeFeed
         case data, dataReturn, dataFeed
-        /// At the beginning of a line behind the last chunk, in the name or the value of a field there.
+        /// After the last chunk: at the start of a line, or in a trailer's name or value.
         case trailer, trailerName, trailerValue, trailerFeed, lastFeed
         case done
     }
 
     private var state = State.size(false)
-    /// The size so far, then what is left of the chunk.
+    /// The size parsed so far, and then the unread bytes of the chunk.
     private var left = 0
-    /// Bytes of extensions and trailers, and fields of the trailer.
+    /// The bytes of extensions and trailers, and the number of trailer fields.
     private var extra = 0
     private var fields = 0
     private let extraLimit: Int
@@ -26,10 +26,10 @@ struct ChunkDecoder {
 
     var isDone: Bool { if case .done = state { true } else { false } }
 
-    /// Reads on until the body ends or the bytes do.
+    /// Decodes until the body or the input ends.
     ///
-    /// - Parameter take: given the data in its order.
-    /// - Returns: how many bytes belonged to the body.
+    /// - Parameter take: receives the data in order.
+    /// - Returns: the number of input bytes that belong to the body.
     mutating func decode(
         _ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) throws(HTTPFault) -> Void
     ) throws(HTTPFault) -> Int {

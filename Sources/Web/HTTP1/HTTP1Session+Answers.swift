@@ -1,6 +1,6 @@
-/// The way back: from handlers to the client.
+/// Sends handlers' responses to the client.
 extension HTTP1Session {
-    /// Answers and ends the connection: what the client still sends of its request is not wanted.
+    /// Responds and closes the connection, discarding the rest of the request.
     func refuse(_ response: Response) {
         plannedEnding = .linger
         send(response)
@@ -21,7 +21,7 @@ extension HTTP1Session {
 
     func begin(_ number: Int32, _ head: ResponseHead) {
         guard number == self.number, case .answering = phase else { return }
-        // HTTP/1.0 knows no chunks: there the end of the connection is the end of the body.
+        // HTTP/1.0 has no chunked encoding, so closing the connection ends the body.
         framing = parser.layout.version == .http10 ? .untilClose : .chunked
         if case .untilClose = framing { plannedEnding = .linger }
         appendHead(head, framing)
@@ -29,7 +29,7 @@ extension HTTP1Session {
         pulse = Pulse(head.signOfLife)
         phase = .streaming
         guard isHeadOnly else { return }
-        // More was not asked for: the handler need not go on, as if the client had left.
+        // A HEAD request wants no body, so the handler is stopped as if the client had disconnected.
         lostNumber = number
         if let gone { outbox.notices.call(gone) }
         gone = nil
@@ -38,7 +38,7 @@ extension HTTP1Session {
 
     private func appendHead(_ head: ResponseHead, _ framing: ResponseEncoder.Framing) {
         let isPersistent = plannedEnding == nil && !isDraining && parser.isPersistent
-        // Clients may say more, if only a line break behind their body. At a closed socket that would cost them the rest of the answer.
+        // A client may send more, such as a line break after its body. A closed socket would then reset and lose the rest of the response.
         if !isPersistent, plannedEnding == nil { plannedEnding = .linger }
         ResponseEncoder.append(
             head, framing, version: parser.layout.version, isPersistent: isPersistent, date: outbox.date, to: &outbox.output)
@@ -80,7 +80,7 @@ extension HTTP1Session {
         guard number == self.number else { return }
         switch phase {
         case .streaming, .answering:
-            // Without the last chunk: that is how the client knows.
+            // The missing last chunk tells the client that the response is incomplete.
             plannedEnding = .close
             if case .streaming = phase, case .untilClose = framing { plannedEnding = .reset }
             complete()
@@ -109,7 +109,7 @@ extension HTTP1Session {
         }
     }
 
-    /// The answer is in the output.
+    /// Called when the whole response is in the output queue.
     private func complete() {
         giveBack()
         outbox.notices.drop(gone)
@@ -146,7 +146,7 @@ extension HTTP1Session {
         case .head:
             if !pending.isEmpty { headAge += elapsed }
             if headAge > limits.headTimeout {
-                refuse(HTTPFault(408, "the head of the request did not come in time").response)
+                refuse(HTTPFault(408, "timed out waiting for the request headers").response)
             } else if quiet > limits.idleTimeout {
                 plannedEnding = .close
                 end()
@@ -155,7 +155,7 @@ extension HTTP1Session {
             if isWaitingForRoom, quiet > limits.bodyWait {
                 refuse(HTTPFault(503, "too many large requests at once").response)
             } else if quiet > limits.bodyTimeout {
-                refuse(HTTPFault(408, "the body of the request did not come in time").response)
+                refuse(HTTPFault(408, "timed out waiting for the request body").response)
             }
         case .streaming: if outbox.output.isEmpty, let sign = pulse.pass(elapsed, atMost: limits.silence) { append(sign) }
         case .answering, .ended: break

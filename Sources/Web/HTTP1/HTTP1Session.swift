@@ -1,4 +1,4 @@
-/// The server's side of an HTTP/1.1 connection: one request after another.
+/// The server side of an HTTP/1.1 connection, which handles one request at a time.
 final class HTTP1Session: WebSession {
     /// A request whose body is being read.
     struct Incoming {
@@ -14,11 +14,11 @@ final class HTTP1Session: WebSession {
     enum Phase {
         case head
         case body(Incoming)
-        /// The body of a request that was refused.
+        /// Discarding the body of a rejected request.
         case skipping(Int)
         /// A handler has the request.
         case answering
-        /// The answer has begun.
+        /// The response has started.
         case streaming
         case ended
     }
@@ -31,40 +31,40 @@ final class HTTP1Session: WebSession {
 
     @exclusivity(unchecked) var phase = Phase.head
     @exclusivity(unchecked) var parser: HeadParser
-    /// Bytes that could not be used yet, from `pendingStart` on.
+    /// Unconsumed input, starting at `pendingStart`.
     @exclusivity(unchecked) var pending: [UInt8] = []
     @exclusivity(unchecked) var pendingStart = 0
     @exclusivity(unchecked) var body: [UInt8] = []
     @exclusivity(unchecked) var ready: Request?
 
-    /// The exchange of the latest request.
+    /// The number of the latest request's exchange.
     @exclusivity(unchecked) var number: Int32 = 0
     var framing = ResponseEncoder.Framing.none
     var pulse = Pulse()
     @exclusivity(unchecked) var isHeadOnly = false
-    /// Bytes of the request's body that count in the budget.
+    /// The body bytes that are counted in the budget.
     @exclusivity(unchecked) var heldBytes = 0
-    /// Bytes of a head that is not whole, once it is long.
+    /// The bytes of an incomplete head, counted once it is longer than `shortHead`.
     private var heldHead = 0
     private static let shortHead = 4_096
     @exclusivity(unchecked) var gone: (@Sendable () -> Void)?
     @exclusivity(unchecked) var wanted: (@Sendable (WriteOutcome) -> Void)?
-    /// The exchange that had no whole answer yet when the client left.
+    /// The exchange whose response was incomplete when the client disconnected.
     var lostNumber: Int32?
 
-    /// A request is over, and what came behind it was not looked at yet.
+    /// A request has finished, and pipelined input has not been parsed yet.
     @exclusivity(unchecked) private(set) var hasMore = false
     @exclusivity(unchecked) var isDraining = false
     @exclusivity(unchecked) var isWaitingForRoom = false
-    /// Time without a byte, and since the head of a request began.
+    /// The time since the last input, and since the current request head began.
     @exclusivity(unchecked) var quiet = Duration.zero
     @exclusivity(unchecked) var headAge = Duration.zero
 
-    /// How the connection ends once the answer under way is complete; nil when it goes on.
+    /// How to end the connection after the current response. Nil keeps it open.
     @exclusivity(unchecked) var plannedEnding: Ending?
     var ending: Ending? { if case .ended = phase { plannedEnding } else { nil } }
 
-    /// - Parameter wake: called on any thread when `next` should be asked again.
+    /// - Parameter wake: called on any thread when `next` should be called again.
     init(outbox: Outbox, limits: WebLimits, handler: any WebHandler, budget: BodyBudget, wake: @escaping @Sendable () -> Void) {
         self.outbox = outbox
         self.limits = limits
@@ -100,7 +100,7 @@ final class HTTP1Session: WebSession {
         countHead()
     }
 
-    /// Whoever begins a long head and stalls keeps its bytes here, for as long as a request may take.
+    /// Counts a long incomplete head in the budget, because a stalled client holds its bytes until the timeout.
     private func countHead() {
         var held = 0
         if case .head = phase, pending.count - pendingStart > Self.shortHead { held = pending.count - pendingStart }
@@ -113,7 +113,7 @@ final class HTTP1Session: WebSession {
         pendingStart = 0
         _ = budget.addHead(-heldHead)
         heldHead = 0
-        refuse(HTTPFault(503, "too many requests whose heads are long wait for their ends: send this one again later").response)
+        refuse(HTTPFault(503, "too many requests with long headers are incomplete: try again later").response)
     }
 
     func next() -> (number: Int32, request: Request)? {
@@ -126,7 +126,7 @@ final class HTTP1Session: WebSession {
 
     private func takePending() {
         hasMore = false
-        // Out of the property, so that nothing is copied when the rest is taken away.
+        // Moves the array out of the property, so that removing its prefix does not copy it.
         var bytes = pending
         pending = []
         let start = pendingStart
@@ -141,7 +141,7 @@ final class HTTP1Session: WebSession {
         pending = bytes
     }
 
-    /// Reads until a request is whole or the bytes end, and says how many it used.
+    /// Parses until a request is complete or the input ends. Returns the number of bytes consumed.
     private func take(_ bytes: UnsafeRawBufferPointer) -> Int {
         var used = 0
         do {
@@ -179,7 +179,7 @@ final class HTTP1Session: WebSession {
         (quiet, headAge) = (.zero, .zero)
     }
 
-    /// - Parameter available: bytes that are there already behind the head.
+    /// - Parameter available: the bytes already received after the head.
     private func begin(_ head: RequestHead, _ available: Int) {
         number &+= 1
         isHeadOnly = head.method == .head
@@ -187,7 +187,7 @@ final class HTTP1Session: WebSession {
         switch handler.accept(head) {
         case .refuse(let response):
             phase = .answering
-            // A body that is short, or here already, is skipped, and the connection lives on.
+            // A body that is short or already received is skipped, which keeps the connection open.
             let isWorthIt = !parser.isChunked && (length <= available || length <= limits.pipelinedBytes && !parser.expectsContinue)
             guard isWorthIt else { return refuse(response) }
             respond(number, response)
@@ -216,7 +216,7 @@ final class HTTP1Session: WebSession {
         case .length(let left):
             used = min(left, bytes.count)
             isWhole = used == left
-            // Announcing is cheap: what is reserved beyond the first bytes is touched, and so in memory, only as they come.
+            // Reserving the announced length is cheap, because the pages become resident only as the bytes arrive.
             if body.isEmpty { body.reserveCapacity(isWhole ? used : left) }
             append(UnsafeRawBufferPointer(rebasing: bytes[..<used]))
             incoming.framing = .length(left: left - used)

@@ -1,4 +1,4 @@
-/// What is wrong with a message, as the answer that its sender gets.
+/// A protocol error in an HTTP message, with the response for its sender.
 struct HTTPFault: Error, Sendable {
     let response: Response
 
@@ -11,9 +11,9 @@ struct HTTPFault: Error, Sendable {
 
     init(_ response: Response) { self.response = response }
 
-    /// The answer to CONNECT, which names a server that takes no method from here (RFC 9110, section 10.2.1).
+    /// The response to CONNECT, whose target allows no method here (RFC 9110, section 10.2.1).
     static var tunnel: HTTPFault {
-        let text = "this is no proxy: it connects to no other server"
+        let text = "this server is not a proxy and does not support CONNECT"
         return HTTPFault(
             Response(status: 405, contentType: "text/plain; charset=utf-8", fields: [HeaderField("allow", "")], body: Array(text.utf8))
                 .withErrorCode())

@@ -1,13 +1,13 @@
 import Glibc
 
-/// Reads the head of an HTTP/1.1 request, strictly: what two programs could read differently is refused (RFC 9112).
+/// A strict parser for the head of an HTTP/1.1 request. It rejects anything that two implementations could read differently (RFC 9112).
 ///
-/// Goes on at the line that was not whole when more bytes come. Keeps no bytes, only where things are.
+/// It resumes at the incomplete line when more bytes arrive, and stores only offsets.
 struct HeadParser {
     private let headBytes: Int
     private let fields: Int
 
-    /// Where the first line begins that is not read yet, and how far the end of it was looked for.
+    /// The start of the first unparsed line, and how far the search for its end has gone.
     private var line = 0
     private var searched = 0
     private var hasRequestLine = false
@@ -29,8 +29,8 @@ struct HeadParser {
     /// True when the connection may serve another request after this one.
     var isPersistent: Bool { layout.version == .http10 ? wantsKeepAlive && !wantsClose : !wantsClose }
 
-    /// - Parameter bytes: all bytes from the beginning of the request, so also those of the calls before.
-    /// - Returns: the length of the head; nil when it is not whole yet.
+    /// - Parameter bytes: all bytes from the start of the request, including those of earlier calls.
+    /// - Returns: the length of the head, or nil if it is incomplete.
     mutating func parse(_ bytes: UnsafeRawBufferPointer) throws(HTTPFault) -> Int? {
         guard let base = bytes.baseAddress else { return nil }
         while searched < bytes.count, let found = memchr(base + searched, Int32(Octets.lf), bytes.count - searched) {
@@ -41,7 +41,7 @@ struct HeadParser {
             line = feed + 1
             searched = line
             if !hasRequestLine {
-                // Empty lines before a request are left over from the one before.
+                // Empty lines before a request are left over from the previous one.
                 guard start < end else { continue }
                 try readRequestLine(bytes, start, end)
                 hasRequestLine = true
@@ -55,8 +55,8 @@ struct HeadParser {
             }
         }
         searched = max(searched, bytes.count)
-        guard bytes.count < headBytes else { throw HTTPFault(431, "the head of the request is too long") }
-        // A client that speaks something else, TLS for example, is told so and not waited for.
+        guard bytes.count < headBytes else { throw HTTPFault(431, "the request headers are too long") }
+        // A client that speaks another protocol, such as TLS, gets an error at once.
         if !hasRequestLine, line < bytes.count, bytes[line] != Octets.cr, !Octets.isToken(bytes[line]) {
             throw Self.isNotHTTP
         }
@@ -87,11 +87,11 @@ struct HeadParser {
         guard end - start == 8, memcmp(name.utf8Start, bytes.baseAddress! + start, 7) == 0, 0x30...0x39 ~= bytes[end - 1] else {
             throw HTTPFault("the request line must end in HTTP/1.1")
         }
-        // Any later minor version counts as the latest that is known.
+        // A later minor version is treated as 1.1.
         layout.version = bytes[end - 1] == 0x30 ? .http10 : .http11
     }
 
-    /// Splits the target in path and query. Of an absolute target only these count.
+    /// Splits the target into path and query. An absolute target also supplies the host.
     private mutating func readTarget(_ bytes: UnsafeRawBufferPointer, _ start: Int, _ end: Int) throws(HTTPFault) {
         var path = start
         var slash = start
@@ -107,9 +107,9 @@ struct HeadParser {
             path = authority
             while path < end, bytes[path] != UInt8(ascii: "/"), bytes[path] != UInt8(ascii: "?") { path += 1 }
             guard path > authority else { throw HTTPFault("the target of the request names no host") }
-            // The field `host` counts no longer (RFC 9112, section 3.2.2).
+            // It overrides the `host` header (RFC 9112, section 3.2.2).
             layout.host = RequestHead.Part(authority, path)
-            // Nothing behind the host means "/": the slash before it stands in for the one that is missing.
+            // An empty path means "/", so it points at the slash before the host.
             slash = authority - 1
         }
         var mark = path
@@ -118,7 +118,7 @@ struct HeadParser {
         layout.query = mark < end ? RequestHead.Part(mark + 1, end) : nil
     }
 
-    /// Where the host begins behind `http://` or `https://`.
+    /// The offset of the host after `http://` or `https://`.
     private static func authority(_ bytes: UnsafeRawBufferPointer, _ start: Int, _ end: Int) -> Int? {
         for scheme in ["http://", "https://"] as [StaticString] {
             let length = scheme.utf8CodeUnitCount
@@ -142,7 +142,7 @@ struct HeadParser {
             throw HTTPFault("the value of a field has a control character")
         }
         let name = UnsafeRawBufferPointer(rebasing: bytes[start..<colon])
-        // Few lengths are of interest, so most fields cost no comparison.
+        // Switching on the length saves most headers any comparison.
         switch name.count {
         case 4 where Octets.isEqualIgnoringCase(name, "host"): try readHost(bytes, Octets.trimmed(bytes, colon + 1, end))
         case 6 where Octets.isEqualIgnoringCase(name, "expect"):
@@ -192,12 +192,12 @@ struct HeadParser {
         guard !hasTransferEncoding else { throw HTTPFault("the request has more than one transfer-encoding") }
         hasTransferEncoding = true
         guard Octets.isEqualIgnoringCase(UnsafeRawBufferPointer(rebasing: bytes[value]), "chunked") else {
-            throw HTTPFault(501, "the only transfer-encoding that is known is chunked")
+            throw HTTPFault(501, "the only supported transfer-encoding is chunked")
         }
         isChunked = true
     }
 
-    /// Digits alone: no sign, no list, nothing above 2^63 - 1.
+    /// Accepts digits only: no sign, no list and nothing above 2^63 - 1.
     static func length(_ bytes: UnsafeRawBufferPointer, _ value: Range<Int>) throws(HTTPFault) -> Int {
         var result = 0
         guard !value.isEmpty else { throw HTTPFault("content-length is empty") }
@@ -211,7 +211,7 @@ struct HeadParser {
         return result
     }
 
-    /// What can be said of the fields only together.
+    /// Validates the rules that involve several headers.
     private func check() throws(HTTPFault) {
         guard hostCount <= 1, hostCount == 1 || layout.version == .http10 else { throw HTTPFault("the request needs one host field") }
         guard isChunked else { return }

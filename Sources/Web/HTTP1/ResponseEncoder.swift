@@ -1,11 +1,11 @@
-/// Writes the heads of HTTP/1.1 answers.
+/// Encodes the status line and headers of HTTP/1.1 responses.
 enum ResponseEncoder {
-    /// How the client sees where the body ends.
+    /// How the end of the body is marked.
     enum Framing {
         case length(Int)
         case chunked
         case untilClose
-        /// The status allows no body, or none was asked for and its length is not known.
+        /// The status allows no body, or it is a HEAD response of unknown length.
         case none
     }
 
@@ -42,7 +42,7 @@ enum ResponseEncoder {
         case .chunked: output.append("transfer-encoding: chunked\r\n")
         case .untilClose, .none: break
         }
-        // Only what differs from the version's default is said.
+        // The header is sent only if it differs from the version's default.
         if !isPersistent {
             output.append("connection: close\r\n")
         } else if version == .http10 {
@@ -60,7 +60,7 @@ enum ResponseEncoder {
         output.append("\r\n")
     }
 
-    /// The usual words for a status; nothing for one without.
+    /// The standard reason phrase, or an empty string.
     static func reason(_ status: Int) -> StaticString {
         switch status {
         case 100: "Continue"

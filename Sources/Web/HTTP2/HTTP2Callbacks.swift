@@ -1,12 +1,12 @@
 import CNghttp2
 
-/// The seam to libnghttp2: callbacks without captures, and structures with pointers.
+/// The glue between `HTTP2Session` and libnghttp2: C callbacks and pointer-based structures.
 enum HTTP2Callbacks {
     // Written once, and only read from then on.
     nonisolated(unsafe) private static let callbacks: OpaquePointer = makeCallbacks()
     nonisolated(unsafe) private static let options: OpaquePointer = makeOptions()
 
-    /// - Parameter owner: gets what happens, and must outlive the session.
+    /// - Parameter owner: receives the callbacks, and must outlive the session.
     static func makeSession(for owner: HTTP2Session, limits: WebLimits) -> OpaquePointer {
         var session: OpaquePointer?
         let code = nghttp2_session_server_new2(&session, callbacks, Unmanaged.passUnretained(owner).toOpaque(), options)
@@ -14,7 +14,7 @@ enum HTTP2Callbacks {
         let entries = [
             (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, limits.streams), (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, limits.streamWindow),
             (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, limits.headBytes),
-            // Without the old priorities the library need not remember closed streams.
+            // Without RFC 7540 priorities, libnghttp2 need not remember closed streams.
             (NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1),
         ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: UInt32($0.1)) }
         nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), entries, entries.count)
@@ -22,9 +22,9 @@ enum HTTP2Callbacks {
         return session
     }
 
-    /// Submits the head of an answer.
+    /// Submits the response headers.
     ///
-    /// - Parameter hasBody: the session is asked for bytes from then on.
+    /// - Parameter hasBody: libnghttp2 then asks the session for body bytes.
     static func submit(_ head: ResponseHead, length: Int?, hasBody: Bool, date: AnswerDate?, on id: Int32, of session: OpaquePointer) {
         HTTP2Fields.with(head, length: length, date: date) { fields in
             var provider = nghttp2_data_provider()
@@ -44,7 +44,7 @@ enum HTTP2Callbacks {
         }
     }
 
-    /// Tells a client to send the body that it holds back: `100 Continue`.
+    /// Sends `100 Continue`, which tells the client to send its body.
     static func askForBody(on id: Int32, of session: OpaquePointer) {
         let (name, value): (StaticString, StaticString) = (":status", "100")
         var field = nghttp2_nv(
@@ -61,7 +61,7 @@ enum HTTP2Callbacks {
         var option: OpaquePointer?
         nghttp2_option_new(&option)
         guard let option else { preconditionFailure("no memory for the options of HTTP/2") }
-        // The window follows the handler.
+        // Manual window updates pass backpressure on to the client.
         nghttp2_option_set_no_auto_window_update(option, 1)
         nghttp2_option_set_no_closed_streams(option, 1)
         return option

@@ -1,18 +1,18 @@
 import CNghttp2
 
-/// The fields of an answer as the library wants them. The usual ones are constants, which it need not copy.
+/// Converts response headers to libnghttp2's format. The common ones are constants, which it need not copy.
 enum HTTP2Fields {
-    /// Digits of the status and of the length together.
+    /// The combined digits of the status and the content length.
     private static let digits = 24
 
     /// - Parameters:
-    ///   - length: of the body; nil when it is not said.
-    ///   - date: nil when nothing is said of the time.
+    ///   - length: the body's length. Nil omits `content-length`.
+    ///   - date: nil omits the `date` header.
     static func with(_ head: ResponseHead, length: Int?, date: AnswerDate?, _ body: (UnsafeBufferPointer<nghttp2_nv>) -> Void) {
         var text: [UInt8] = []
         for field in head.fields {
             text.append(contentsOf: field.name.utf8)
-            // As over HTTP/1.1: a control character would make the answer none.
+            // As in HTTP/1.1, a control character would make the response invalid.
             for byte in field.value.utf8 { text.append(Octets.isValue(byte) ? byte : 0x20) }
         }
         text.withUnsafeMutableBufferPointer { text in
@@ -33,7 +33,7 @@ enum HTTP2Fields {
                     }
                     add(":status", head.status)
                     if let date {
-                        // Before the digits, which are written from the end.
+                        // The date goes first in the buffer; the digits are written from its end.
                         date.withText { UnsafeMutableRawBufferPointer(digits).copyMemory(from: $0) }
                         list[count] = field("date", digits.baseAddress, AnswerDate.length, NGHTTP2_NV_FLAG_NO_COPY_NAME)
                         count += 1
@@ -60,7 +60,7 @@ enum HTTP2Fields {
         }
     }
 
-    /// The library takes pointers to what it could change, and changes nothing.
+    /// libnghttp2 takes mutable pointers but does not write through them.
     private static func field(
         _ name: StaticString, _ value: UnsafeMutablePointer<UInt8>?, _ count: Int, _ flags: nghttp2_nv_flag
     ) -> nghttp2_nv {

@@ -1,8 +1,8 @@
 import CNghttp2
 
-/// The server's side of an HTTP/2 connection: libnghttp2 for the frames, and the rules for what requests may cost.
+/// The server side of an HTTP/2 connection. libnghttp2 does the framing, and this class enforces the resource limits.
 ///
-/// The library is never entered from one of its callbacks (`HTTP2Callbacks`): they take notes, and what follows from them comes after.
+/// libnghttp2 is never re-entered from its callbacks (`HTTP2Callbacks`). They only record events, which are acted on afterwards.
 final class HTTP2Session: WebSession {
     let limits: WebLimits
     let outbox: Outbox
@@ -12,11 +12,11 @@ final class HTTP2Session: WebSession {
 
     private var session: OpaquePointer?
     private var streams: [Int32: HTTP2Stream] = [:]
-    /// Whole requests for the handler, in their order.
+    /// Complete requests for the handler, in order.
     private var ready: [(number: Int32, request: Request)] = []
-    /// Exchanges that handlers have, also of streams that are gone: opening and resetting streams must not start ever more work.
+    /// The exchanges that handlers hold, including those of closed streams. Opening and resetting streams must not start unbounded work.
     private var running = 0
-    /// Exchanges that handlers have and whose clients left before the answer was complete.
+    /// The held exchanges whose clients left before the response was complete.
     private var lost: Set<Int32> = []
     private var waitingForRoom: Set<Int32> = []
     private var idle = Duration.zero
@@ -40,7 +40,7 @@ final class HTTP2Session: WebSession {
     func receive(_ bytes: UnsafeRawBufferPointer) {
         guard let session, ending == nil else { return }
         let used = nghttp2_session_mem_recv(session, bytes.bindMemory(to: UInt8.self).baseAddress, bytes.count)
-        // After a fatal error the library has nothing more to say.
+        // After a fatal error, libnghttp2 produces no more output.
         if used != bytes.count { ending = .linger }
     }
 
@@ -48,7 +48,7 @@ final class HTTP2Session: WebSession {
         if !waitingForRoom.isEmpty { lookForRoom() }
         while !ready.isEmpty {
             let next = ready.removeFirst()
-            // It may have been reset right behind its last byte.
+            // The stream may have been reset right after its last byte.
             guard isOpen(next.number) else { continue }
             running += 1
             return next
@@ -83,11 +83,11 @@ final class HTTP2Session: WebSession {
                 if waitingForRoom.contains(stream.id), stream.quiet > limits.bodyWait {
                     refuse(stream, HTTPFault(503, "too many large requests at once").response)
                 } else if stream.quiet > limits.bodyTimeout {
-                    refuse(stream, HTTPFault(408, "the body of the request did not come in time").response)
+                    refuse(stream, HTTPFault(408, "timed out waiting for the request body").response)
                 }
             case .answering, .streaming, .answered:
                 if case .answered = stream.phase, stream.response.isEmpty, !stream.isRequestWhole {
-                    // It has its answer and still does not stop sending. At once would be too early: some clients forget the answer.
+                    // The client keeps sending after its response. An immediate reset would make some clients discard the response.
                     stream.quiet += elapsed
                     if stream.quiet > limits.lingerTime { reset(stream.id, NGHTTP2_NO_ERROR) }
                 }
@@ -130,17 +130,17 @@ final class HTTP2Session: WebSession {
 
     // MARK: What callbacks tell
 
-    /// False when the stream is too much.
+    /// Returns false if there are too many streams.
     func streamBegan(_ id: Int32) -> Bool {
         guard running + streams.count < limits.streams * 2 else { return false }
         streams[id] = HTTP2Stream(id: id)
         return true
     }
 
-    /// False when the fields together are too much.
+    /// Returns false if the headers exceed their limits.
     func received(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, on id: Int32) -> Bool {
         guard let stream = streams[id] else { return true }
-        // A trailer counts as well, and is dropped.
+        // Trailers count towards the limits and are discarded.
         stream.fields.add(name, value)
         return stream.fields.size <= limits.headBytes && stream.fields.count <= limits.fields
     }
@@ -149,7 +149,7 @@ final class HTTP2Session: WebSession {
     func headEnded(_ id: Int32, hasBody: Bool) {
         guard let stream = streams[id], case .head = stream.phase else { return }
         guard let head = stream.fields.finish() else { return refuse(stream, HTTPFault("the path is not valid").response) }
-        // Only CONNECT has none (RFC 9113, section 8.5).
+        // Only CONNECT has no path (RFC 9113, section 8.5).
         guard !head.layout.path.range.isEmpty else { return refuse(stream, HTTPFault.tunnel.response) }
         stream.isHeadOnly = head.method == .head
         switch handler.accept(head) {
@@ -167,7 +167,7 @@ final class HTTP2Session: WebSession {
     func received(_ data: UnsafeRawBufferPointer, on id: Int32) {
         guard let session else { return }
         guard let stream = streams[id], case .body(let head, let limit) = stream.phase else {
-            // Nobody wants it: the window of the stream closes, that of the connection must not shrink.
+            // The data is discarded. The stream's window closes, but the connection's window must not shrink.
             nghttp2_session_consume_connection(session, data.count)
             return
         }
@@ -197,7 +197,7 @@ final class HTTP2Session: WebSession {
         if let session, stream.unconsumedBytes > 0 { nghttp2_session_consume_connection(session, stream.unconsumedBytes) }
     }
 
-    /// Copies what there is of an answer into a frame. Returns nil when there is nothing yet.
+    /// Copies pending response bytes into a frame. Returns nil if there are none yet.
     func fill(_ buffer: UnsafeMutableRawBufferPointer, from id: Int32) -> (count: Int, isEnd: Bool)? {
         guard let stream = streams[id] else { return (0, true) }
         var count = 0
@@ -218,7 +218,7 @@ final class HTTP2Session: WebSession {
 
     private func owner(_ id: Int32) -> BodyBudget.Owner { BodyBudget.Owner(session: ObjectIdentifier(self), number: id) }
 
-    /// Lets the client send more, if there is room for it.
+    /// Opens the flow control window if the body budget allows it.
     private func takeMore(_ stream: HTTP2Stream) {
         guard let session, budget.mayRead(owner(stream.id), wake: wake) else {
             waitingForRoom.insert(stream.id)
@@ -270,7 +270,7 @@ final class HTTP2Session: WebSession {
         stream.pulse = Pulse(head.signOfLife)
         stream.phase = .streaming
         guard stream.isHeadOnly else { return }
-        // More was not asked for: the handler need not go on, as if the client had left.
+        // A HEAD request wants no body, so the handler is stopped as if the client had disconnected.
         lost.insert(number)
         if let gone = stream.gone { outbox.notices.call(gone) }
         stream.gone = nil
@@ -322,7 +322,7 @@ final class HTTP2Session: WebSession {
     func isOpen(_ number: Int32) -> Bool { streams[number]?.isOpen ?? false }
 
     private func resume(_ stream: HTTP2Stream) {
-        // The library takes it for an error when nothing was deferred.
+        // libnghttp2 treats resuming a stream that is not deferred as an error.
         guard let session, stream.isDeferred else { return }
         stream.isDeferred = false
         nghttp2_session_resume_data(session, stream.id)
@@ -333,7 +333,7 @@ final class HTTP2Session: WebSession {
         nghttp2_submit_rst_stream(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), id, code.rawValue)
     }
 
-    /// The handler has said all.
+    /// Called when the handler has produced the whole response.
     private func complete(_ stream: HTTP2Stream) {
         giveBack(stream)
         stream.phase = .answered
@@ -342,7 +342,7 @@ final class HTTP2Session: WebSession {
         stream.gone = nil
     }
 
-    /// The stream is over for the client.
+    /// Cleans up a closed stream.
     private func forget(_ stream: HTTP2Stream) {
         if stream.isOpen {
             lost.insert(stream.id)

@@ -1,14 +1,14 @@
-/// One request over HTTP/2, and its answer.
+/// The state of one HTTP/2 request and its response.
 final class HTTP2Stream {
     enum Phase {
-        /// The fields are coming.
+        /// The headers are arriving.
         case head
         case body(RequestHead, limit: Int)
         /// A handler has the request.
         case answering
-        /// The answer has begun.
+        /// The response has started.
         case streaming
-        /// The answer is whole, or none is wanted any more.
+        /// The response is complete or no longer wanted.
         case answered
     }
 
@@ -19,19 +19,19 @@ final class HTTP2Stream {
     var body: [UInt8] = []
     /// The client has sent all of its request.
     var isRequestWhole = false
-    /// Bytes of the body that count in the budget, and those that the client may not replace by others yet.
+    /// The body bytes that are counted in the budget, and those not yet returned to the flow control window.
     var heldBytes = 0
     var unconsumedBytes = 0
 
     var response = OutputQueue()
     var isHeadOnly = false
     var pulse = Pulse()
-    /// The session asked for bytes when there were none.
+    /// libnghttp2 asked for body bytes when there were none.
     var isDeferred = false
     var gone: (@Sendable () -> Void)?
     var wanted: (@Sendable (WriteOutcome) -> Void)?
 
-    /// Time without a byte of the request, and without one of the answer being taken.
+    /// The time since the last request byte, and since the client last accepted a response byte.
     var quiet = Duration.zero
     var stalled = Duration.zero
 
@@ -45,25 +45,25 @@ final class HTTP2Stream {
     }
 }
 
-/// Puts the fields of an HTTP/2 request into the form that `RequestHead` reads.
+/// Collects the headers of an HTTP/2 request into the layout of `RequestHead`.
 struct FieldCollector {
     private var bytes: [UInt8] = []
     private var layout = RequestHead.Layout()
     private var authority: [UInt8] = []
     private var hasHost = false
-    /// The client sends its body only when it is told to.
+    /// The client waits for `100 Continue` before it sends the body.
     private(set) var expectsContinue = false
-    /// As the protocol counts them: names, values, and 32 for each.
+    /// The header list size as HTTP/2 defines it: names, values and 32 bytes per header.
     private(set) var size = 0
     private(set) var count = 0
 
     init() {
         layout.version = .http2
-        // Enough for what small requests have.
+        // Enough for a typical small request.
         bytes.reserveCapacity(224)
     }
 
-    /// - Parameter name: in lower case; the session has checked it, and the value.
+    /// - Parameter name: in lower case. libnghttp2 has validated it and the value.
     mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         size += name.count + value.count + 32
         count += 1
@@ -112,11 +112,11 @@ struct FieldCollector {
         }
     }
 
-    /// All fields are there; nil when the target has bytes that no target may have.
+    /// Called after the last header. Returns nil if the target has invalid bytes.
     mutating func finish() -> RequestHead? {
         if !authority.isEmpty {
             if hasHost {
-                // Behind the fields, and of more weight than the one that says the same or should (RFC 9113, section 8.3.1).
+                // `:authority` is stored after the headers, and overrides the `host` header (RFC 9113, section 8.3.1).
                 bytes += authority
             } else {
                 if layout.fields.end == 0 { layout.fields = RequestHead.Part(bytes.count, bytes.count) }

@@ -1,7 +1,7 @@
 import Synchronization
 
 extension Exchange {
-    /// The same exchange, in which somebody else than its handler has a say.
+    /// Wraps the exchange so that a third party, such as a token revocation, can abort it.
     ///
     /// - Parameter watch: receives a closure that aborts the exchange; to the handler this looks like a client disconnect. It returns a
     ///   closure that cancels the watch.
@@ -16,7 +16,7 @@ extension Exchange {
 }
 
 private final class RelayCarrier: ExchangeCarrier {
-    /// What the handler wants done when its client is gone; done once at most.
+    /// The handler's disconnect callback, which runs at most once.
     final class Farewell: Sendable {
         private struct Body { let run: @Sendable () -> Void }
 
@@ -29,7 +29,7 @@ private final class RelayCarrier: ExchangeCarrier {
 
     struct State {
         var isRevoked = false
-        /// It holds on to the handler, which holds on to this: so it belongs to the connection, which drops it with the answer.
+        /// Weak, because it retains the handler, which retains this carrier. The connection owns it and drops it with the response.
         weak var farewell: Farewell?
         var forget: (@Sendable () -> Void)?
     }

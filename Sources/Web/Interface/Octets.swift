@@ -1,9 +1,9 @@
-/// The rules of RFC 9110 and 9112 for single bytes.
+/// The character classes of RFC 9110 and RFC 9112.
 enum Octets {
     static let cr: UInt8 = 0x0D
     static let lf: UInt8 = 0x0A
 
-    /// The characters below 64, and from 64 on, that a token (a method, a field's name) may have.
+    /// Bit masks of the characters allowed in a token (a method or header name), for codes below 64 and from 64 up.
     private static let tokens: (low: UInt64, high: UInt64) = (0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE)
 
     @inline(__always) static func isToken(_ byte: UInt8) -> Bool {
@@ -11,10 +11,10 @@ enum Octets {
         return (byte < 64 ? tokens.low >> byte : tokens.high >> (byte - 64)) & 1 == 1
     }
 
-    /// What the value of a field may have: all but control characters, and the tab.
+    /// Whether a header value may contain the byte: the tab, or anything but a control character.
     @inline(__always) static func isValue(_ byte: UInt8) -> Bool { byte >= 0x20 && byte != 0x7F || byte == 0x09 }
 
-    /// What a target may have: visible ASCII.
+    /// Whether a request target may contain the byte: visible ASCII only.
     @inline(__always) static func isTarget(_ byte: UInt8) -> Bool { byte > 0x20 && byte < 0x7F }
 
     @inline(__always) static func lowercased(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
@@ -26,7 +26,7 @@ enum Octets {
         return true
     }
 
-    /// The range without the blanks and tabs at its ends.
+    /// The range without leading and trailing spaces and tabs.
     static func trimmed(_ bytes: UnsafeRawBufferPointer, _ start: Int, _ end: Int) -> Range<Int> {
         var (start, end) = (start, end)
         while start < end, bytes[start] == 0x20 || bytes[start] == 0x09 { start += 1 }
@@ -46,6 +46,6 @@ enum Octets {
 }
 
 extension StaticString {
-    /// The text as bytes, which live as long as the program.
+    /// The string's bytes, which are valid for the life of the process.
     var rawBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: utf8Start, count: utf8CodeUnitCount) }
 }

@@ -1,11 +1,11 @@
-/// A page of somebody else that has a visitor's browser send a request.
+/// A web page from another origin that made a browser send the request. Used to prevent cross-site request forgery.
 public struct PageSender: Hashable, Sendable {
-    /// `https://status.example.com`; nil where the browser does not say it: of images and links, for example.
+    /// For example `https://status.example.com`. Nil if the browser sends no origin, as for images and links.
     public let origin: String?
-    /// The browser itself says that the page is not the server's own. Older ones, and those that speak plainly to another host, do not.
+    /// True if `sec-fetch-site` marks the request as cross-origin. Older browsers omit that header, and so does plain HTTP to another host.
     public let isCertain: Bool
 
-    /// The host and the port of an origin, or of a server, as they can be compared.
+    /// The normalized host and port of an origin or a Host header, for comparison.
     fileprivate static func place(_ text: Substring, isSecure: Bool) -> String {
         let host = ServerNames.withoutPort(String(text))
         let port = text.dropFirst(host.count + 1)
@@ -14,7 +14,7 @@ public struct PageSender: Hashable, Sendable {
 }
 
 extension RequestHead {
-    /// The page that sent this; nil for programs, which say nothing of pages, and for pages of this server, also behind a proxy.
+    /// The foreign page that sent this request. Nil for non-browser clients and for same-origin pages, even behind a proxy.
     public var foreignPage: PageSender? {
         guard layout.origin != nil || layout.fetchSite != nil else { return nil }
         let origin = layout.origin.map(text)
@@ -26,9 +26,9 @@ extension RequestHead {
         }
     }
 
-    /// A page that has this address for an image or a style, where `foreignPage` knows none: of a server that is on another host and has
-    /// no TLS browsers say neither whose they are nor where they stand. No program asks for one here. Scripts are asked for like anything
-    /// else.
+    /// A page that embeds this URL as an image or style sheet, which `foreignPage` cannot detect: over plain HTTP to another host, browsers
+    /// send neither `origin` nor `sec-fetch-site`. No API client asks for those content types. Embedded scripts cannot be detected this
+    /// way.
     public var embeddingPage: PageSender? {
         guard layout.origin == nil, layout.fetchSite == nil, let wanted = value(of: "accept"),
             ["image/", "text/css"].contains(where: wanted.hasPrefix)
@@ -36,7 +36,7 @@ extension RequestHead {
         return PageSender(origin: nil, isCertain: true)
     }
 
-    /// Whether pages of this origin come from where this request goes.
+    /// Whether the origin matches the request's Host header.
     private func isOwn(_ origin: String) -> Bool {
         guard let host, let scheme = origin.firstRange(of: "://") else { return false }
         let isSecure = origin.hasPrefix("https:")

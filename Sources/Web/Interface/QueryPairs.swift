@@ -1,13 +1,13 @@
 import PatinaCore
 
-/// The parameters behind the question mark of a request, as forms write them.
+/// A parsed URL query string in form encoding.
 public struct QueryPairs: Sendable {
-    /// In their order; a name without a value has an empty one.
+    /// In order. A name without a value has an empty one.
     public let all: [(name: String, value: String)]
-    /// False when a percent sign has no two hexadecimal digits behind it. It stands for itself then.
+    /// False if a percent sign is not followed by two hexadecimal digits. Such a sign is kept literally.
     public let isSound: Bool
 
-    /// - Parameter text: what stands behind the question mark, if there is one.
+    /// - Parameter text: the query string without the question mark, if there is one.
     public init(_ text: String?) {
         var isSound = true
         all = (text ?? "").split(separator: "&").map { pair in
@@ -23,14 +23,14 @@ public struct QueryPairs: Sendable {
 
     public func values(_ name: String) -> [String] { all.filter { $0.name == name }.map(\.value) }
 
-    /// What a path has in place of a name, as it was meant. What is not UTF-8 afterwards is replaced by U+FFFD.
+    /// Percent-decodes a path segment. Invalid UTF-8 is replaced with U+FFFD.
     public static func decoded(_ part: Substring) -> String {
         var isSound = true
         return decode(part, plusIsBlank: false, &isSound)
     }
 
     private static func decode(_ text: Substring, plusIsBlank: Bool, _ isSound: inout Bool) -> String {
-        // Most have nothing to decode.
+        // The fast path: most values need no decoding.
         if !text.utf8.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) { return String(text) }
         var result: [UInt8] = []
         var rest = text.utf8[...]

@@ -1,13 +1,13 @@
 import Glibc
 
-/// What a client asks for, without the body: the same for HTTP/1.1 and HTTP/2.
+/// The method, target and headers of an HTTP/1.1 or HTTP/2 request.
 ///
-/// Holds the bytes as they came and where the parts of interest are. Text is made only when somebody asks for it.
+/// It holds the raw bytes and the offsets of the important parts, and creates strings only on demand.
 public struct RequestHead: Sendable {
     public enum Method: Hashable, Sendable { case get, head, post, put, delete, options, patch, other }
     public enum Version: Hashable, Sendable { case http10, http11, http2 }
 
-    /// A part of `bytes`. An absent part is nil, an empty one is not.
+    /// A range of `bytes`. An absent part is nil, which differs from an empty one.
     struct Part: Hashable, Sendable {
         var start: UInt32
         var end: UInt32
@@ -22,7 +22,7 @@ public struct RequestHead: Sendable {
         var range: Range<Int> { Int(start)..<Int(end) }
     }
 
-    /// The parts, the fields among them as lines `name: value` that end in CR LF.
+    /// The raw head. Headers are `name: value` lines that end in CR LF.
     let bytes: [UInt8]
     let layout: Layout
 
@@ -35,9 +35,9 @@ public struct RequestHead: Sendable {
         var fields = Part(0, 0)
         var contentType: Part?
         var contentLength: Int?
-        /// The server as the client names it: of the target, where that is absolute, else of the field `host`.
+        /// The requested host: from an absolute target, or else from the `host` header.
         var host: Part?
-        /// What browsers say of the page that sends a request.
+        /// The `origin` and `sec-fetch-site` headers.
         var origin: Part?
         var fetchSite: Part?
     }
@@ -48,13 +48,13 @@ public struct RequestHead: Sendable {
     public var methodName: String { text(layout.methodName) }
     /// The path of the target, not decoded, without the query; `*` for the server as a whole.
     public var path: String { text(layout.path) }
-    /// What stands behind the question mark, not decoded; nil without one.
+    /// The undecoded query string, or nil if there is none.
     public var query: String? { layout.query.map(text) }
     /// The first `content-type`, as it was written.
     public var contentType: String? { layout.contentType.map(text) }
-    /// The bytes that the body is said to have; nil when nothing was said.
+    /// The declared body length, or nil if there is none.
     public var contentLength: Int? { layout.contentLength }
-    /// The server as the client names it, with its port if it is said; nil for a client of HTTP/1.0 that names none.
+    /// The requested host, with its port if given. Nil for an HTTP/1.0 request without one.
     public var host: String? { layout.host.map(text) }
     /// Every `authorization` field.
     public var authorization: [String] { values(of: "authorization") }
@@ -62,10 +62,10 @@ public struct RequestHead: Sendable {
     /// True when the path is `expected`, without making a string of it.
     public func hasPath(_ expected: StaticString) -> Bool { isEqual(layout.path, expected) }
 
-    /// True when the first `content-type` is `expected`, letter by letter: a short cut for the usual case.
+    /// True if the first `content-type` is exactly `expected`. A fast path for the common case.
     public func hasContentType(_ expected: StaticString) -> Bool { layout.contentType.map { isEqual($0, expected) } ?? false }
 
-    /// The value of the first field of that name; nil without one. What is not UTF-8 has U+FFFD in its place.
+    /// The value of the first header with that name, or nil. Invalid UTF-8 is replaced with U+FFFD.
     ///
     /// - Parameter name: in lower case.
     public func value(of name: StaticString) -> String? {

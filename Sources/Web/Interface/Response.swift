@@ -1,8 +1,8 @@
-/// A field of an answer. `connection`, `content-length`, `content-type` and `transfer-encoding` are the server's own business.
+/// An HTTP header. The server itself sets `connection`, `content-length`, `content-type` and `transfer-encoding`.
 public struct HeaderField: Hashable, Sendable {
     /// In lower case.
     public var name: String
-    /// Without line breaks: they would end the field, so they are written as blanks.
+    /// Line breaks would end the header, so they are sent as spaces.
     public var value: String
 
     public init(_ name: String, _ value: String) {
@@ -11,17 +11,17 @@ public struct HeaderField: Hashable, Sendable {
     }
 }
 
-/// The head of an answer.
+/// The status and headers of a response.
 public struct ResponseHead: Sendable {
     /// From 200 to 999.
     public var status: Int
     public var contentType: StaticString?
     public var fields: [HeaderField]
-    /// Of a stream that may be silent for long.
+    /// Set for a stream that may be idle for a long time.
     public var signOfLife: SignOfLife?
 
     public init(status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], signOfLife: SignOfLife? = nil) {
-        precondition((200...999).contains(status), "an answer needs a final status")
+        precondition((200...999).contains(status), "a response needs a final status")
         self.status = status
         self.contentType = contentType
         self.fields = fields
@@ -29,7 +29,7 @@ public struct ResponseHead: Sendable {
     }
 }
 
-/// A whole answer.
+/// A complete response.
 public struct Response: Sendable {
     public var head: ResponseHead
     public var body: [UInt8]

@@ -1,22 +1,22 @@
 import PatinaCore
 
-/// The names under which a server is called that listens on loopback, where no name leads but those that somebody made up for it.
+/// Validates the Host header on loopback listeners, to prevent DNS rebinding.
 ///
-/// A page of a stranger reaches such a server by a name of its own that leads to 127.0.0.1 once the page is loaded: to the browser both are
-/// one site then, and the page may send and read everything. Only the name tells (`host`, `:authority`): no page can change that.
+/// A foreign web page can point its own domain at 127.0.0.1 after it has loaded. The browser then treats the server as same-origin, and the
+/// page can read and write everything. Only the requested host (`host` or `:authority`) reveals this, and a page cannot change it.
 public struct ServerNames: Sendable {
-    /// In lower case, without a dot at the end.
+    /// In lower case, without a trailing dot.
     private let names: Set<String>
     private let hasAll: Bool
-    /// What the certificate names is right, too.
+    /// The names in the certificate are also accepted.
     private let identity: ServerIdentity?
-    /// How a name is allowed, for whoever is refused.
+    /// The configuration key that allows more names, for the error message.
     private let setting: String
 
     /// - Parameters:
-    ///   - own: of this host. IP addresses, `localhost` and all names without a dot are right without being named.
-    ///   - allowed: others; `*`: all. Ports do not matter.
-    ///   - setting: the key that allows names, for the refusal.
+    ///   - own: this machine's names. IP addresses, `localhost` and names without a dot are always accepted.
+    ///   - allowed: additional names; `*` accepts all. Ports are ignored.
+    ///   - setting: the configuration key for `allowed`.
     public init(own: [String], allowed: [String], setting: String, identity: ServerIdentity? = nil) {
         names = Set((own + allowed).map { Self.folded(Self.withoutPort($0)) })
         hasAll = allowed.contains("*")
@@ -24,7 +24,7 @@ public struct ServerNames: Sendable {
         self.setting = setting
     }
 
-    /// The answer to a request that names another server; nil where the name is right, or there is none, which no browser does.
+    /// The response to a request for an unknown host. Nil if the host is accepted or absent; browsers always send one.
     func refusal(of head: RequestHead) -> Response? {
         guard !hasAll, let part = head.layout.host, !part.range.isEmpty else { return nil }
         guard !head.bytes[part.range].withUnsafeBytes(Self.isPlain) else { return nil }
@@ -40,7 +40,7 @@ public struct ServerNames: Sendable {
         return Response(status: 421, contentType: "text/plain; charset=utf-8", body: Array(text.utf8)).withErrorCode()
     }
 
-    /// What nearly everybody sends: an IPv4 address, or a name without a dot, with a port or without.
+    /// The common case: an IPv4 address or a name without a dot, with an optional port.
     private static func isPlain(_ host: UnsafeRawBufferPointer) -> Bool {
         guard host.contains(UInt8(ascii: ".")) else { return true }
         return host.allSatisfy { $0 &- 0x30 < 10 || $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ":") }
@@ -55,20 +55,20 @@ public struct ServerNames: Sendable {
 
     static func folded(_ name: Substring) -> String { String(name.hasSuffix(".") ? name.dropLast() : name).lowercased() }
 
-    /// What leads to no stranger's host, whatever name servers say.
+    /// Whether the name is one that no third party can control through DNS.
     private static func isLocal(_ name: String) -> Bool {
-        // Nobody has a public name without a dot (RFC 7085); proxies call servers by such names of their own.
+        // Public names always have a dot (RFC 7085). Proxies often use dotless names for their upstreams.
         if !name.contains(".") || name.hasSuffix(".localhost") { return true }
-        // IPv6, in brackets or, from clients that forget them, without.
+        // An IPv6 address. Some clients omit the brackets.
         if name.hasPrefix("[") || name.contains(":") { return true }
-        // Browsers take a name for an address when its last part is a number, in any notation (URL Standard, "ends in a number").
+        // Browsers treat a name as an address if its last label is a number in any notation (URL Standard, "ends in a number").
         guard let last = name.split(separator: ".").last else { return false }
         return last.utf8.allSatisfy { 0x30...0x39 ~= $0 }
             || (last.hasPrefix("0x") && last.dropFirst(2).utf8.allSatisfy { Octets.hexadecimal($0) != nil })
     }
 }
 
-/// Answers for another handler, but not to requests that name another server.
+/// Wraps a handler and rejects requests for unknown hosts.
 struct NamedHandler: WebHandler {
     let names: ServerNames
     let handler: any WebHandler

@@ -1,10 +1,10 @@
-/// What a stream says while nothing happens, so that nobody on the way takes it for dead: proxies break off what is silent for a minute.
+/// Filler bytes that an idle stream sends, because proxies close connections that are silent for about a minute.
 public struct SignOfLife: Hashable, Sendable {
-    /// They mean nothing to clients, between any two pieces of the stream.
+    /// Clients must ignore these bytes between any two chunks.
     public var bytes: [UInt8]
-    /// It is said so often at most, until the stream has something to say again.
+    /// The maximum number of consecutive keep-alives.
     public var limit: Int
-    /// How long the silence before it lasts; nil: `WebLimits.silence`. Servers look once a second.
+    /// The idle time before each keep-alive. Nil uses `WebLimits.silence`. Servers check once per second.
     public var interval: Duration?
 
     public init(_ bytes: [UInt8], limit: Int = .max) {
@@ -13,7 +13,7 @@ public struct SignOfLife: Hashable, Sendable {
     }
 }
 
-/// How long a stream has been silent.
+/// Tracks a stream's idle time and decides when to send its keep-alive.
 struct Pulse {
     private let sign: SignOfLife?
     private var silence = Duration.zero
@@ -23,7 +23,7 @@ struct Pulse {
 
     mutating func spoke() { (silence, signs) = (.zero, 0) }
 
-    /// What has to be said now that more time has passed; nil when it is nothing.
+    /// Advances the timer. Returns the keep-alive bytes if they are due.
     mutating func pass(_ elapsed: Duration, atMost limit: Duration) -> [UInt8]? {
         guard let sign, signs < sign.limit else { return nil }
         silence += elapsed

@@ -1,10 +1,10 @@
 import Synchronization
 
-/// For how long that which a token was allowed may go on.
+/// Notifies requests in progress when their token is revoked, so that they can be aborted.
 package final class TokenLease: Sendable {
     private struct State {
         var isOver = false
-        /// One for each request under way, of which the servers bound the number.
+        /// One for each request in progress. The servers limit their number.
         var watchers: [UInt64: @Sendable () -> Void] = [:]
         var next: UInt64 = 0
     }
@@ -13,9 +13,9 @@ package final class TokenLease: Sendable {
 
     package init() {}
 
-    /// Has `body` called when the lease ends, on the thread that ends it; at once when it is over.
+    /// Calls `body` when the lease ends, on the thread that ends it, or at once if it has ended.
     ///
-    /// - Returns: what has `body` forgotten.
+    /// - Returns: a closure that unregisters `body`.
     package func watch(_ body: @escaping @Sendable () -> Void) -> @Sendable () -> Void {
         let number = state.withLock { state -> UInt64? in
             guard !state.isOver else { return nil }
@@ -38,6 +38,6 @@ package final class TokenLease: Sendable {
         for body in watchers { body() }
     }
 
-    /// How many wait for its end.
+    /// The number of registered watchers.
     package var watcherCount: Int { state.withLock { $0.watchers.count } }
 }

@@ -1,4 +1,4 @@
-/// A request with its whole body.
+/// A request with its complete body.
 public struct Request: Sendable {
     public let head: RequestHead
     public let body: [UInt8]
@@ -9,27 +9,26 @@ public struct Request: Sendable {
     }
 }
 
-/// What is done with a request once its head is known.
+/// A handler's decision about a request, based on its head alone.
 public enum Acceptance: Sendable {
-    /// It is answered at once: the body is not wanted, and the client is not told to send it.
+    /// Respond at once. The body is not read, and no `100 Continue` is sent.
     case refuse(Response)
-    /// The body is read, if it has at most so many bytes.
+    /// Read the body, up to the limit in bytes.
     case read(bodyLimit: Int)
 }
 
-/// What a server does with requests.
+/// The application logic behind a `WebServer`.
 public protocol WebHandler: Sendable {
-    /// Called when the head of a request is there, before its body. Must neither wait nor touch an `Exchange`: a connection, or the
-    /// whole loop, stands still meanwhile.
+    /// Called when a request's head has arrived, before its body. It must not block or use an `Exchange`, because the connection or the
+    /// whole loop stalls meanwhile.
     func accept(_ head: RequestHead) -> Acceptance
 
-    /// The answer to a request whose body, announced or not, has more bytes than `limit`. As `accept`.
+    /// The response to a request whose declared or actual body exceeds `limit`. The same rules as for `accept` apply.
     func tooLarge(_ head: RequestHead, limit: Int) -> Response
 
-    /// Called on the loop when the whole request is there. Must not wait. The answer goes through the exchange, now or later, from
-    /// any thread.
+    /// Called on the loop with a complete request. It must not block. It responds through the exchange, now or later, from any thread.
     func answer(_ request: Request, _ exchange: Exchange)
 }
 
-/// A handler that may be called on any thread, for several connections at once: also on one that has just answered (see `Attendant`).
+/// A handler that is safe to call concurrently from any thread. A thread that has just responded may then read the client's next request.
 package protocol AnyThreadHandler: WebHandler {}

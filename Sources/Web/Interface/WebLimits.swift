@@ -1,48 +1,48 @@
-/// Every bound of the web server, by name. Reaching one has a clear answer or closes the connection; none grows with what clients send.
+/// The resource limits and timeouts of the web server. Reaching one produces an error status or closes the connection, so clients cannot
+/// make memory grow without bound.
 public struct WebLimits: Hashable, Sendable {
-    /// Bytes of a request's line and fields together. More is refused with 431.
+    /// The maximum size of the request line and headers. More gets status 431.
     public var headBytes = 64 * 1_024
-    /// Fields of a request, and of the trailer behind a chunked body. More is refused with 431.
+    /// The maximum number of headers, and of trailers. More gets status 431.
     public var fields = 256
-    /// Bytes that an HTTP/1.1 client may send ahead while a request of its is being answered. Beyond them nothing is read.
+    /// How many bytes an HTTP/1.1 client may pipeline while a request is being handled. Reading then pauses.
     public var pipelinedBytes = 64 * 1_024
-    /// Bytes of answers that wait for one client before its stream is asked to wait.
+    /// The pending output for one client at which its stream must wait.
     public var queuedBytes = 256 * 1_024
-    /// Bytes of request bodies that are in memory at the same time. One more waits: it is not read until others are answered.
+    /// The total size of request bodies in memory. Further bodies are not read until other requests complete.
     public var bodiesBytes = 256 * 1_024 * 1_024
-    /// Requests that one HTTP/2 connection may have open.
+    /// The maximum number of open streams on an HTTP/2 connection.
     public var streams = 512
-    /// Bytes that an HTTP/2 client may send on a stream, and on a connection, before they are taken.
+    /// The HTTP/2 flow control windows for a stream and for a connection.
     public var streamWindow = 1_024 * 1_024
     public var connectionWindow = 4 * 1_024 * 1_024
 
-    /// Client and server must have agreed on TLS within this time.
+    /// The time limit for the TLS handshake.
     public var handshakeTimeout: Duration = .seconds(10)
-    /// A connection must have sent the head of its first request, or the preface of HTTP/2, within this time; a later head must be whole
-    /// this long after its first byte.
+    /// The time limit for the first request head or the HTTP/2 preface, and for each later head from its first byte.
     public var headTimeout: Duration = .seconds(60)
-    /// A connection without a request is closed after this long.
+    /// An idle connection is closed after this time.
     public var idleTimeout: Duration = .seconds(300)
-    /// Where there are no descriptors for a new connection, one gives way that has never said anything and is so old; or else one that has
-    /// had no request for `restingTime`.
+    /// When file descriptors run out, the server closes a connection that has sent nothing for `muteTime` since it opened, or else one that
+    /// has been idle for `restingTime`.
     public var muteTime: Duration = .seconds(2)
     public var restingTime: Duration = .seconds(10)
-    /// A request whose body stops coming for this long is given up.
+    /// A request is aborted if its body stalls for this long.
     public var bodyTimeout: Duration = .seconds(60)
-    /// How long a body may wait for its place in `bodiesBytes`; then it is refused with 503.
+    /// How long a body may wait for space in `bodiesBytes` before it gets status 503.
     public var bodyWait: Duration = .seconds(30)
-    /// A client that takes nothing of its answer for this long is given up.
+    /// A client that reads none of its response for this long is disconnected.
     public var stallTimeout: Duration = .seconds(300)
-    /// A client whose host does not answer for this long, though it was asked again and again, is gone. One that only takes nothing has
-    /// `stallTimeout`.
+    /// A client whose host acknowledges no TCP retransmission or probe for this long is disconnected. A client that merely stops reading
+    /// gets `stallTimeout`.
     public var lossTimeout: Duration = .seconds(60)
-    /// A stream that may be silent for long gives a sign of life this often. Proxies wait for 50 seconds and more.
+    /// The keep-alive interval of idle streams. Proxies wait 50 seconds or more.
     public var silence: Duration = .seconds(15)
-    /// After an answer that ends the connection, what the client still sends is dropped for this long, so that it sees the answer.
+    /// After a response that closes the connection, further input is discarded for this long, so that the client can read the response.
     public var lingerTime: Duration = .seconds(2)
 
-    /// Makes a server a guest, which has so many connections at most. Each gives way at once, whatever it does: to one more of its own,
-    /// and to one of another server that finds no descriptor.
+    /// Makes the server low-priority, with at most this many connections. Any of them, even a busy one, is closed to make space for a new
+    /// connection or when another server has no file descriptor.
     package var guestConnections: Int?
 
     public init() {}

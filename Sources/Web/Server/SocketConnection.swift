@@ -3,57 +3,57 @@ import Glibc
 import PatinaIO
 import Synchronization
 
-/// A client's socket under its `WebConnection`.
+/// The socket under a `WebConnection`, driven by the event loop.
 ///
-/// While the loop has nothing to do for it, a thread that keeps answering this client may borrow it and read in the loop's place. The loop
-/// takes it back before it does anything here, so at the latest with its next tick.
+/// While the loop is only waiting for input, a thread that keeps serving this client may borrow the socket and read from it. The loop
+/// reclaims the socket before it uses it, at the latest on its next tick.
 ///
-/// Unchecked because the compiler does not know that everything but the descriptor belongs to the loop, or under `lending` to whoever has
-/// borrowed it. The descriptor is closed only after the connection was told: from then on nobody sends.
+/// Unchecked because the compiler does not know that all state except the descriptor belongs to the loop, or to the borrower under
+/// `lending`. The descriptor is closed only after the connection has been notified, so nothing is sent afterwards.
 final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
-    /// Where a connection gets its bytes read, and where it stands in the list of its server.
+    /// The server, which provides the read buffer and keeps the list of connections.
     protocol Owner: AnyObject {
         var readBuffer: UnsafeMutableRawBufferPointer { get }
         func remove(_ socket: SocketConnection)
-        /// A client and the server could not agree on TLS.
+        /// Reports a failed TLS handshake.
         func refused(reason: String)
     }
 
     private enum State {
-        /// The client has to agree on TLS first. It has had so much time.
+        /// The TLS handshake is in progress, and has taken this long.
         case greeting(WebConnection, Duration)
         case open(WebConnection)
-        /// All is said; what still comes is dropped, so that the client sees the answer (see `Ending.linger`). For so long nothing has
-        /// changed of the bytes that have not reached it.
+        /// The response is sent, and further input is discarded (see `ConnectionEnd.linger`). `left` is the number of unacknowledged bytes,
+        /// unchanged for the given time.
         case lingering(Duration, left: Int)
         case closed
     }
 
     private let loop: EventLoop
     private let descriptor: CInt
-    /// Guards `isOffered` and `loan`. Held while a borrower reads, which takes as long as it would take the loop.
+    /// Guards `isOffered` and `loan`. A borrower holds it while reading, which takes no longer than it would take the loop.
     private let lending = Mutex(())
     @exclusivity(unchecked) private var loan: Loan?
     private unowned let owner: any Owner
-    /// Nil where clients speak plainly.
+    /// Nil for plain HTTP.
     private let identity: ServerIdentity?
-    /// Made when a client begins with TLS, before there is anything to send to it, and then the same.
+    /// Set once, when the client starts the TLS handshake and before anything is sent.
     @exclusivity(unchecked) private var secure: SecureStream?
     @exclusivity(unchecked) private var watch: Watch?
     @exclusivity(unchecked) private var state = State.closed
     private let isLendable: Bool
-    /// The loop only waits for the next bytes.
+    /// The loop is only waiting for input, so the socket can be borrowed.
     @exclusivity(unchecked) private var isOffered = false
-    /// The server is about to end.
+    /// The server is shutting down.
     @exclusivity(unchecked) private var isDraining = false
     @exclusivity(unchecked) private(set) var hasSpoken = false
-    /// Time since the system was asked whether the client's host answers.
+    /// The time since the last check that the client's host still responds.
     private var sinceLook = Duration.zero
-    /// For how long nothing has come, and nothing was under way; as of the last tick.
+    /// The idle time as of the last tick.
     @exclusivity(unchecked) private(set) var rest = Duration.zero
-    /// In the list of the owner.
+    /// The position in the owner's list.
     var index = 0
-    /// How many the owner had taken before it.
+    /// The number of connections that the owner accepted before this one.
     var arrival = 0
 
     init(_ descriptor: CInt, on loop: EventLoop, owner: any Owner, identity: ServerIdentity?, isLendable: Bool) {
@@ -100,7 +100,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         lending.withLock { _ in
             guard isOffered, self.loan == nil, let watch else { return nil }
             self.loan = loan
-            // The loop still hears when the client hangs up, so that a long query ends with it.
+            // The loop still detects a hang-up, which cancels a long query.
             watch.setLent(true)
             return descriptor
         }
@@ -110,7 +110,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         lending.withLock { _ in
             guard self.loan === loan, case .open(let connection) = state else { return false }
             let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
-            // An end or an error is still there for the loop to find.
+            // The loop will still see the end of the stream or the error.
             guard count > 0 else { return false }
             if connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count])) == WebConnection.Wishes() { return true }
             isOffered = false
@@ -176,14 +176,14 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         }
     }
 
-    /// Closes the socket once the client has had time to read everything, or takes nothing any more.
+    /// Closes the socket once the client has had time to read everything, or has stopped reading.
     private func linger(_ time: Duration, _ before: Int, _ limits: WebLimits) {
         let left = Sockets.unacknowledged(descriptor)
         let isOver =
             if left > 0 {
                 left == before && time > limits.stallTimeout || Sockets.isLost(descriptor, after: limits.lossTimeout)
             } else {
-                // What its system has, most clients can read whatever happens to the connection.
+                // Most clients can read what their kernel has received, even after the connection closes.
                 isDraining || left == before && time > limits.lingerTime
             }
         if isOver { close() } else { state = .lingering(left == before ? time : .zero, left: left) }
@@ -199,9 +199,9 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         }
     }
 
-    /// At once. What is under way is given up.
+    /// Closes the socket at once and aborts any request in progress.
     ///
-    /// - Parameter isReset: the client must not take it for the end of an answer.
+    /// - Parameter isReset: sends a reset, so that the client does not mistake the close for the end of a response.
     func close(isReset: Bool = false) {
         takeBack()
         let before = state
@@ -217,7 +217,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         owner.remove(self)
     }
 
-    /// Whether it is open and may give way to a new connection.
+    /// Whether the connection is idle enough to be closed for a new one.
     func isDispensable(_ limits: WebLimits) -> Bool {
         switch state {
         case .greeting, .open: rest >= (hasSpoken ? limits.restingTime : limits.muteTime)
@@ -247,7 +247,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         if count > 0 {
             if case .open(let connection) = state { apply(connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count]))) }
         } else if count == 0 || errno != EAGAIN && errno != EINTR {
-            // Who closes its side has gone away, also when it might still listen: work for it should stop.
+            // A half-close counts as a disconnect, so that work for the client stops.
             close()
         }
     }
@@ -279,7 +279,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
 
     // MARK: TLS
 
-    /// Nothing is made for a client until it has said something.
+    /// No TLS session is allocated until the client sends something.
     private func greet(_ connection: WebConnection) {
         guard let identity, let secure = secure ?? begin(identity) else { return }
         self.secure = secure
@@ -295,7 +295,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         }
     }
 
-    /// Nil when there is no sense in it.
+    /// Nil if there is no input yet, or the client does not speak TLS.
     private func begin(_ identity: ServerIdentity) -> SecureStream? {
         var first: UInt8 = 0
         let count = recv(descriptor, &first, 1, CInt(MSG_PEEK))
@@ -304,10 +304,10 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
             close()
             return nil
         }
-        // A method of HTTP: TLS begins with a small number.
+        // A capital letter starts an HTTP method. A TLS record starts with a small number.
         if (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(first) {
             _ = Glibc.send(descriptor, Self.plainAnswer, Self.plainAnswer.count, CInt(MSG_NOSIGNAL))
-            owner.refused(reason: "it speaks plain HTTP")
+            owner.refused(reason: "the client sent plain HTTP")
             linger()
             return nil
         }
@@ -322,16 +322,16 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
     }
 
     private static let plainAnswer: [UInt8] = {
-        let text = "this port speaks HTTPS: the address begins with https://"
+        let text = "this port speaks HTTPS: use a URL that begins with https://"
         let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: \(text.utf8.count)\r\n"
-        return Array((head + "connection: close\r\n\r\n" + text).utf8)
+        return Array((head + "\(ErrorHeader.code): \(ErrorCode.badRequest)\r\nconnection: close\r\n\r\n" + text).utf8)
     }()
 
     private func read(_ secure: SecureStream, into buffer: UnsafeMutableRawBufferPointer, for connection: WebConnection) {
         switch secure.receive(into: buffer) {
         case .bytes(let count): apply(connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count])))
         case .nothing: break
-        // What is here would be told again and again. It is asked for once more when the socket has taken something.
+        // Pending input would wake the loop repeatedly. The read interest is restored once the socket accepts output.
         case .mustSend: watch?.interest = [.writable, .hungUp]
         case .ended, .refused, .failed: close()
         }

@@ -4,23 +4,23 @@ import PatinaIO
 import PatinaLogging
 import Synchronization
 
-/// Serves HTTP/1.1 and HTTP/2 on one socket of an event loop, plainly (HTTP/2 with prior knowledge) or over TLS. Once started it lives
-/// until it is shut down.
+/// Serves HTTP/1.1 and HTTP/2 on one listening socket of an event loop, with or without TLS. Plain HTTP/2 requires prior knowledge. A
+/// started server stays alive until it is shut down.
 ///
-/// Unchecked because the compiler does not know that everything that changes belongs to the loop.
+/// Unchecked because the compiler does not know that only the loop's thread uses the mutable state.
 public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private static let readBytes = 64 * 1_024
-    /// Between telling an HTTP/2 client that the server is about to go, and going: requests on their way arrive meanwhile.
+    /// The delay between the HTTP/2 shutdown notice and the final GOAWAY, in which requests in flight can arrive.
     private static let notice = Duration.milliseconds(100)
-    /// Running out of descriptors is logged once in this time.
+    /// The minimum interval between warnings about dropped connections.
     private static let troublePause = Duration.seconds(60)
 
-    /// Those that accept connections. Descriptors are the process's, so each may need the others to make room.
+    /// All listening servers. They share the process's file descriptors, so one may have to close another's connections.
     private static let serving = Mutex<[WebServer]>([])
 
     private let limits: WebLimits
     private let handler: any WebHandler
-    /// For connections over loopback.
+    /// The handler for loopback connections, which checks the Host header.
     private let named: any WebHandler
     private let identity: ServerIdentity?
     private let lendsSockets: Bool
@@ -29,15 +29,15 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private let budget: BodyBudget
     private let ended = OneShot<Void>()
 
-    // On the loop.
+    // Only the loop's thread uses the following.
     private var place = ""
     let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: WebServer.readBytes, alignment: 16)
     private var acceptor: Acceptor?
-    /// Whether connections may come over loopback.
+    /// Whether connections can arrive over loopback.
     private var reach = Reach.others
     private var sockets: [SocketConnection] = []
     private var arrivals = 0
-    /// Those that may give way to new connections, the first to do so last; nil when nobody has looked since the last tick.
+    /// The connections that may be closed for new ones, with the best candidate last. Nil until first needed after a tick.
     private var dispensable: [SocketConnection]?
     private var clock: Deadline?
     private var lastTick = Instant.zero
@@ -47,8 +47,8 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private enum Reach { case loopback, others, both }
 
     /// - Parameters:
-    ///   - identity: what clients are shown over TLS; nil: there is none. Servers may share it.
-    ///   - names: what clients may call the server by whose connections come over loopback; nil: any name is right.
+    ///   - identity: the TLS certificate, which servers may share. Nil for plain HTTP.
+    ///   - names: the hosts that loopback clients may request. Nil accepts all.
     ///   - loop: must outlive the server.
     public convenience init(
         limits: WebLimits = WebLimits(), handler: any WebHandler, identity: ServerIdentity? = nil, names: ServerNames? = nil,
@@ -58,7 +58,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         self.init(limits, handler, named ?? handler, identity, loop, logger, BodyBudget(limit: limits.bodiesBytes))
     }
 
-    /// Makes a server for another socket, which answers as `other` does and shares its bound for bodies.
+    /// Creates a server for another socket, which shares the handler and the body budget of `other`.
     public convenience init(beside other: WebServer, identity: ServerIdentity?) {
         self.init(other.limits, other.handler, other.named, identity, other.loop, other.logger, other.budget)
     }
@@ -80,14 +80,14 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
 
     deinit { readBuffer.deallocate() }
 
-    /// Listens, and serves until `shutdown`. Either this or `serve`, once, from any thread.
+    /// Listens and serves until `shutdown`. Call either this or `serve`, once, from any thread.
     ///
     /// - Parameter address: port 0 lets the system choose.
-    /// - Returns: the address with the port that was bound.
-    /// - Throws: when the address cannot be had.
+    /// - Returns: the bound address.
+    /// - Throws: if the address cannot be bound.
     public func start(on address: Address) throws(SystemError) -> Address {
         let descriptor = try Sockets.listen(on: address)
-        // Connections inherit it.
+        // Accepted connections inherit this option.
         Sockets.sendAtOnce(descriptor)
         let bound: Address
         do throws(SystemError) {
@@ -100,11 +100,11 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         return bound
     }
 
-    /// Serves the connections of a Unix socket that listens already, until `shutdown`. Clients may call it by any name.
+    /// Serves a listening Unix socket until `shutdown`. The Host header is not checked.
     ///
     /// - Parameters:
-    ///   - listener: non-blocking; closed by the server.
-    ///   - place: what the log calls it.
+    ///   - listener: non-blocking. The server closes it.
+    ///   - place: the socket's name in log messages.
     public func serve(_ listener: CInt, at place: String) { serve(listener, at: place, .others) }
 
     private func serve(_ listener: CInt, at place: String, _ reach: Reach) {
@@ -122,10 +122,9 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         }
     }
 
-    /// Accepts no more connections, closes the idle ones, lets requests under way get their answer, and returns when no connection is
-    /// left. To be called once.
+    /// Stops accepting, closes idle connections, lets requests in progress finish, and returns when no connection remains. Call it once.
     ///
-    /// - Parameter grace: how long requests may take from now on; then they are given up.
+    /// - Parameter grace: requests that take longer than this are aborted.
     public func shutdown(grace: Duration) async {
         loop.execute { [self] in
             isDraining = true
@@ -171,7 +170,8 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         return servers.contains { $0.dismissGuest() } || servers.contains { $0.makeRoom() }
     }
 
-    /// Of a guest, closes the connection that has rested longest, or else the oldest. Half a request is no rest, so none is spared.
+    /// On a low-priority server, closes the connection that has been idle longest, or else the oldest. Busy ones are not spared, because an
+    /// unfinished request would never count as idle.
     private func dismissGuest() -> Bool {
         guard limits.guestConnections != nil, let socket = sockets.max(by: { ($0.rest, $1.arrival) < ($1.rest, $0.arrival) }) else {
             return false
@@ -181,9 +181,9 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         return true
     }
 
-    /// Closes the connection that is missed least: a program that opens many and forgets them must not lock out the others.
+    /// Closes the least valuable idle connection, so that a client that leaks connections cannot lock out the others.
     private func makeRoom() -> Bool {
-        // No tick would come to forget the list.
+        // Without sockets, no tick would reset the list.
         guard !sockets.isEmpty else { return false }
         if dispensable == nil {
             dispensable = sockets.filter { $0.isDispensable(limits) }
@@ -217,7 +217,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     }
 
     func refused(reason: String) {
-        logger.debug("a client and the server did not agree on TLS", metadata: ["address": place, "reason": reason])
+        logger.debug("TLS handshake with a client failed", metadata: ["address": place, "reason": reason])
     }
 
     private func troubled(_ error: SystemError) {
@@ -225,7 +225,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now
         logger.warning(
-            "connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
+            "out of file descriptors; connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
             metadata: ["address": place, "reason": error.reason])
     }
 
@@ -233,10 +233,10 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         let now = Instant.now
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now
-        logger.warning("this port takes \(most) connections: old ones are closed for new ones", metadata: ["address": place])
+        logger.warning("this port allows \(most) connections; closing old ones to accept new ones", metadata: ["address": place])
     }
 
-    /// One clock for all connections: a request need not touch a timer.
+    /// One timer serves all connections, so a request needs no timer operation.
     private func scheduleTick() {
         let shortest =
             [
@@ -248,7 +248,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
             let now = Instant.now
             let elapsed = now - lastTick
             lastTick = now
-            // From behind: whoever closes has its place taken by the last, which had its turn.
+            // Iterates backwards, because a closing socket is replaced by the last one, which has already been ticked.
             for index in stride(from: sockets.count - 1, through: 0, by: -1) where index < sockets.count {
                 sockets[index].tick(elapsed, limits)
             }

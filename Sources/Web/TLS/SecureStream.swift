@@ -3,65 +3,65 @@ import Glibc
 import PatinaCore
 import Synchronization
 
-/// TLS on a connected socket, which stays its owner's. Waits only when the socket does.
+/// A GnuTLS session on a connected socket, which the caller still owns. It blocks only if the socket does.
 ///
-/// One side of a connection may be read while another thread writes: the session has a lock, which is held for a few records at a time.
+/// One thread may read while another writes. A lock guards the session and is held for a few records at a time.
 ///
 /// Unchecked because the compiler cannot see that `lock` guards the session.
 final class SecureStream: @unchecked Sendable {
-    /// Whom a server lets in.
+    /// A server's policy for client certificates.
     enum Clients: Hashable, Sendable {
-        /// Nobody is asked for a certificate.
+        /// No certificate is requested.
         case anybody
-        /// Who shows a certificate must have it from the authority.
+        /// A certificate is optional, but must be signed by the CA.
         case checked
-        /// The same, and everybody must show one.
+        /// A certificate signed by the CA is required.
         case demanded
     }
 
     enum Role {
         case server(Clients)
-        /// The name or IP address that the server's certificate must have, unless any certificate will do; what is spoken behind TLS; and
-        /// whether the server may be as old as GnuTLS lets it be.
+        /// The payloads are the name or IP address for the server's certificate, whether it is verified, the ALPN protocol, and whether to
+        /// allow every TLS version that GnuTLS allows by default.
         case client(of: String, isVerified: Bool = true, speaks: String = "http/1.1", takesOldServers: Bool = false)
     }
 
     enum Greeting: Hashable {
         case done
-        /// To be called again when the socket can be read, or written to.
+        /// Call again when the socket is readable or writable.
         case wantsRead, wantsWrite
-        /// The other side was told, if it can be.
+        /// The peer was sent an alert, if possible.
         case failed(reason: String)
     }
 
     enum Reading: Hashable {
-        /// So many have come; never 0.
+        /// The number of bytes received, never 0.
         case bytes(Int)
-        /// There is nothing yet.
+        /// No data is available yet.
         case nothing
-        /// Nothing is read before `send` has got rid of what the socket did not take.
+        /// `send` must first flush the bytes that the socket did not accept.
         case mustSend
-        /// The other side has said all.
+        /// The peer has closed its side.
         case ended
-        /// It does not accept this side, which it may say only now.
+        /// The peer sent a fatal alert. In TLS 1.3, a rejected client certificate is reported only after the handshake.
         case refused(reason: String)
         case failed(reason: String)
     }
 
-    /// Bytes of a record at most.
+    /// The maximum size of a TLS record.
     private static let recordBytes = 16 * 1_024
-    /// Warnings that are passed over at the beginning.
+    /// The number of warning alerts that the handshake tolerates.
     private static let warnings = 16
 
     let session: gnutls_session_t
-    /// The session refers to them.
+    /// Retained because the session refers to them.
     private let credentials: StreamCredentials
-    /// Clients may have to show a certificate, which is looked at once they have.
+    /// A client certificate is verified after the handshake.
     private let looksAfterwards: Bool
-    /// What the server's certificate must have. GnuTLS keeps the pointer.
+    /// The requirements for the server's certificate. GnuTLS keeps the pointer.
     private let wanted: WantedCertificate?
     private let lock = Mutex(())
-    /// The socket did not take all of the last record. Its bytes count as sent once it has.
+    /// The socket did not accept all of the last record. Its bytes count as sent only when it does.
     private var isHeldBack = false
 
     init(_ credentials: StreamCredentials, on descriptor: CInt, as role: Role) throws(TLSFault) {
@@ -98,7 +98,7 @@ final class SecureStream: @unchecked Sendable {
             gnutls_certificate_server_set_request(session, clients == .demanded ? GNUTLS_CERT_REQUIRE : GNUTLS_CERT_REQUEST)
         case .client(let name, _, let language, _):
             try offer([language])
-            // Servers choose their certificate by names alone.
+            // SNI carries names only, not IP addresses.
             if Address("\(name):0") == nil, !name.contains(":") {
                 try check("gnutls_server_name_set", gnutls_server_name_set(session, GNUTLS_NAME_DNS, name, name.utf8.count))
             }
@@ -121,7 +121,7 @@ final class SecureStream: @unchecked Sendable {
         try check("gnutls_alpn_set_protocols", result)
     }
 
-    /// Agrees with the other side, and is called until it has: then bytes may go to and fro.
+    /// Advances the TLS handshake. Call it until it returns `done` or `failed`.
     func greet() -> Greeting {
         lock.withLock { _ in
             for _ in 0..<Self.warnings {
@@ -133,30 +133,30 @@ final class SecureStream: @unchecked Sendable {
                     return .failed(reason: reason(result))
                 }
             }
-            return .failed(reason: "it warns, and does not go on")
+            return .failed(reason: "the peer sent too many warning alerts")
         }
     }
 
     func receive(into buffer: UnsafeMutableRawBufferPointer) -> Reading {
         lock.withLock { _ in
-            // The other side may ask for new keys. GnuTLS then forgets how many of our bytes it holds back, and refuses to go on with them.
+            // The peer may request new keys. GnuTLS would then lose its count of our unsent bytes and refuse to send them.
             if isHeldBack { return .mustSend }
             let result = gnutls_record_recv(session, buffer.baseAddress, buffer.count)
             if result > 0 { return .bytes(result) }
             if result == 0 { return .ended }
             let code = CInt(result)
-            // A client that wants to agree anew is not answered, which it may take as it likes.
+            // Renegotiation requests are ignored.
             guard gnutls_error_is_fatal(code) != 0 else { return .nothing }
             return code == GNUTLS_E_FATAL_ALERT_RECEIVED ? .refused(reason: reason(code)) : .failed(reason: reason(code))
         }
     }
 
-    /// As `ByteTransport.send`. What was not taken must come again, as the first bytes of the next call.
+    /// Like `ByteTransport.send`. Bytes that were not accepted must start the next call.
     func send(_ vectors: UnsafeBufferPointer<iovec>) -> Int {
         lock.withLock { _ in
             var taken = 0
             if isHeldBack {
-                // The record is still in the session, which says how many of the caller's bytes were in it.
+                // The record is still in the session, which reports how many of the caller's bytes it held.
                 let count = gnutls_record_send(session, nil, 0)
                 isHeldBack = isFull(count)
                 guard count >= 0 else { return isHeldBack ? 0 : -1 }
@@ -181,18 +181,18 @@ final class SecureStream: @unchecked Sendable {
         }
     }
 
-    /// Says that nothing more comes, unless the socket is full. What the other side still says can be read.
+    /// Sends close_notify unless the socket is full. Reading remains possible.
     func end() { lock.withLock { _ in _ = gnutls_bye(session, GNUTLS_SHUT_WR) } }
 
     // MARK: Under the lock
 
     private func isFull(_ result: Int) -> Bool { result == Int(GNUTLS_E_AGAIN) || result == Int(GNUTLS_E_INTERRUPTED) }
 
-    /// Whether the certificate is good that the client has shown, if it has: signed by the authority, valid, and for clients.
+    /// Verifies the client's certificate, if it sent one: it must be signed by the CA, valid and issued for clients.
     private func look() -> Greeting {
         var (count, status) = (UInt32(0), UInt32(0))
         guard let shown = gnutls_certificate_get_peers(session, &count), count > 0 else { return .done }
-        // The command line of this host shows the server's own, whatever that is for.
+        // The local CLI presents the server's own certificate, whatever its key usage.
         if let own = gnutls_certificate_get_ours(session), own.pointee.size == shown.pointee.size,
             memcmp(own.pointee.data, shown.pointee.data, Int(own.pointee.size)) == 0
         {
@@ -202,19 +202,19 @@ final class SecureStream: @unchecked Sendable {
         let result = gnutls_certificate_verify_peers(session, clients.pointer, clients.count, &status)
         if result == 0, status == 0 { return .done }
         gnutls_alert_send(session, GNUTLS_AL_FATAL, GNUTLS_A_BAD_CERTIFICATE)
-        return .failed(reason: result == 0 ? words(status) ?? "its certificate is refused" : tlsReason(result))
+        return .failed(reason: result == 0 ? words(status) ?? "the client's certificate was rejected" : tlsReason(result))
     }
 
     private func reason(_ code: CInt) -> String {
         switch code {
         case GNUTLS_E_FATAL_ALERT_RECEIVED:
-            "the other side refused: " + (gnutls_alert_get_name(gnutls_alert_get(session)).map { String(cString: $0) } ?? "no reason")
+            "the peer refused: " + (gnutls_alert_get_name(gnutls_alert_get(session)).map { String(cString: $0) } ?? "no reason")
         case GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR: words(gnutls_session_get_verify_cert_status(session)) ?? tlsReason(code)
         default: tlsReason(code)
         }
     }
 
-    /// What is wrong with the other side's certificate, without a full stop.
+    /// GnuTLS's description of a verification failure, without the final period.
     private func words(_ status: UInt32) -> String? {
         var text = gnutls_datum_t()
         guard gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0) == 0, let data = text.data else { return nil }
@@ -225,13 +225,13 @@ final class SecureStream: @unchecked Sendable {
     }
 }
 
-/// What the other side's certificate must have, as GnuTLS reads it: a purpose, and a name. It stays at its place.
+/// The key purpose and host name that a peer's certificate must have, in GnuTLS's format and at a stable address.
 private final class WantedCertificate {
     let pointer: UnsafeMutablePointer<gnutls_typed_vdata_st>
     let count: UInt32
     private let texts: [UnsafeMutablePointer<CChar>?]
 
-    /// - Parameter name: a DNS name or an IP address; nil: any.
+    /// - Parameter name: a DNS name or an IP address. Nil accepts any.
     init(_ purpose: String, of name: String? = nil) {
         texts = [strdup(purpose)] + (name.map { [strdup($0)] } ?? [])
         count = UInt32(texts.count)

@@ -1,14 +1,13 @@
 import PatinaIO
 import Synchronization
 
-/// The certificate that servers show, and whom they ask for one. Files that change are taken for connections from then on; those that
-/// there are go on.
+/// A server's TLS certificate and its policy for client certificates. Reloading affects new connections only.
 public final class ServerIdentity: Sendable {
     public struct Files: Hashable, Sendable {
         public var server: TLSKeyFiles
-        /// The authority of clients' certificates, PEM: who shows one must have it from there.
+        /// The PEM file of the CA that must have signed any client certificate.
         public var authority: String?
-        /// Who shows none is refused. Needs an authority.
+        /// Rejects clients without a certificate. Requires `authority`.
         public var demandsClients = false
 
         public init(server: TLSKeyFiles, authority: String? = nil, demandsClients: Bool = false) {
@@ -18,11 +17,11 @@ public final class ServerIdentity: Sendable {
         }
     }
 
-    /// What a new connection begins with.
+    /// The credentials for new connections.
     struct Current: Sendable {
         let credentials: StreamCredentials
         let clients: SecureStream.Clients
-        /// What is in the files, to see when they change.
+        /// The files' contents, for detecting changes.
         fileprivate let content: Content
     }
 
@@ -35,7 +34,7 @@ public final class ServerIdentity: Sendable {
     public let files: Files
     private let state: Mutex<Current>
 
-    /// Reads the files; blocks.
+    /// Reads the files, blocking the calling thread.
     public init(_ files: Files) throws(TLSFault) {
         self.files = files
         state = Mutex(try Self.load(files, try Self.read(files)))
@@ -43,15 +42,15 @@ public final class ServerIdentity: Sendable {
 
     var current: Current { state.withLock { $0 } }
 
-    /// What is shown to new connections, as its file had it.
+    /// The current certificate file's contents.
     public var certificate: [UInt8] { current.content.certificate }
 
-    /// Whether the certificate is one for this host.
+    /// Whether the certificate is valid for this host name.
     func names(_ host: String) -> Bool { StreamCredentials.certificate(certificate, names: host) }
 
-    /// Reads the files again; blocks. When one of them cannot be used, all stays as it was.
+    /// Reads the files again, blocking the calling thread. If any file is unusable, nothing changes.
     ///
-    /// - Returns: true when there was something else in them.
+    /// - Returns: true if the contents changed.
     public func reload() throws(TLSFault) -> Bool {
         let content = try Self.read(files)
         guard content != current.content else { return false }

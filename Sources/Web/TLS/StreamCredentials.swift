@@ -2,11 +2,11 @@ import CGnuTLS
 import Glibc
 import PatinaIO
 
-/// Why certificates and keys cannot be used.
+/// Why a certificate or key cannot be used.
 public enum TLSFault: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A file is missing, unreadable or unfit.
+    /// A file is missing, unreadable or invalid.
     case file(path: String, reason: String)
-    /// GnuTLS refused something that is always allowed.
+    /// A GnuTLS call failed unexpectedly.
     case library(call: String, reason: String)
 
     public var description: String {
@@ -19,7 +19,7 @@ public enum TLSFault: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// The paths of a certificate and its key, both PEM.
 public struct TLSKeyFiles: Hashable, Sendable {
-    /// What signed the certificate, up to the authority, may follow it.
+    /// May be followed by its chain, up to the CA.
     public var certificate: String
     public var key: String
 
@@ -29,15 +29,15 @@ public struct TLSKeyFiles: Hashable, Sendable {
     }
 }
 
-/// What one side of TLS connections presents and trusts. Many connections use it at once; nothing changes once it is made.
+/// The certificate and trusted CAs of one side of TLS connections. It is immutable after setup and shared by many connections.
 ///
-/// Unchecked because the compiler does not know that GnuTLS only reads what is behind the pointers.
+/// Unchecked because the compiler does not know that GnuTLS only reads through the pointers.
 final class StreamCredentials: @unchecked Sendable {
-    /// TLS 1.3, and 1.2 with what HTTP/2 allows there (RFC 9113, section 9.2.2).
+    /// TLS 1.3, and TLS 1.2 with the cipher suites that HTTP/2 allows (RFC 9113, section 9.2.2).
     private static let algorithms =
         "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:"
         + "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
-    /// Bytes of a certificate or key file at most.
+    /// The maximum size of a certificate or key file.
     static let fileBytes = 16 * 1_024 * 1_024
 
     let handle: gnutls_certificate_credentials_t
@@ -46,7 +46,7 @@ final class StreamCredentials: @unchecked Sendable {
     init() throws(TLSFault) {
         var made: gnutls_certificate_credentials_t?
         try check("gnutls_certificate_allocate_credentials", gnutls_certificate_allocate_credentials(&made))
-        guard let made else { throw .library(call: "gnutls_certificate_allocate_credentials", reason: "nothing was made") }
+        guard let made else { throw .library(call: "gnutls_certificate_allocate_credentials", reason: "it returned no credentials") }
         var order: gnutls_priority_t?
         let result = gnutls_priority_init(&order, Self.algorithms, nil)
         guard result == 0, let order else {
@@ -62,17 +62,17 @@ final class StreamCredentials: @unchecked Sendable {
         gnutls_priority_deinit(priority)
     }
 
-    /// Presents a certificate.
+    /// Sets the certificate to present.
     ///
-    /// - Parameter content: what is in the files.
+    /// - Parameter content: the files' contents.
     func present(_ files: TLSKeyFiles, _ content: (certificate: [UInt8], key: [UInt8])) throws(TLSFault) {
-        // GnuTLS keeps a pair that it has refused, so each key is tried on other credentials.
+        // GnuTLS keeps a pair that it has rejected, so each key is tried on separate credentials.
         let key = KeyFile.key(in: content.key, isDER: false) { (try? StreamCredentials().present(files, (content.certificate, $0))) != nil }
-        // By itself first, as otherwise nobody could tell which of the files is broken.
+        // Parses the certificate alone first, so that an error can name the broken file.
         var list: UnsafeMutablePointer<gnutls_x509_crt_t?>?
         var count: UInt32 = 0
         let parsed = withDatum(content.certificate) { gnutls_x509_crt_list_import2(&list, &count, $0, GNUTLS_X509_FMT_PEM, 0) }
-        guard parsed >= 0 else { throw .file(path: files.certificate, reason: "is no certificate in PEM form: \(tlsReason(parsed))") }
+        guard parsed >= 0 else { throw .file(path: files.certificate, reason: "is not a certificate in PEM form: \(tlsReason(parsed))") }
         for index in 0..<Int(count) { gnutls_x509_crt_deinit(list?[index]) }
         free(list)
         let result = withDatum(content.certificate) { certificate in
@@ -82,11 +82,11 @@ final class StreamCredentials: @unchecked Sendable {
         case 0...: return
         case GNUTLS_E_CERTIFICATE_KEY_MISMATCH:
             throw .file(path: files.key, reason: "does not belong to the certificate in \(files.certificate)")
-        default: throw .file(path: files.key, reason: "is no private key in PEM form: \(tlsReason(result))")
+        default: throw .file(path: files.key, reason: "is not a private key in PEM form: \(tlsReason(result))")
         }
     }
 
-    /// Whether the first certificate of a file is one for this host.
+    /// Whether the file's first certificate is valid for this host name.
     static func certificate(_ content: [UInt8], names host: String) -> Bool {
         var made: gnutls_x509_crt_t?
         guard gnutls_x509_crt_init(&made) == 0, let certificate = made else { return false }
@@ -99,14 +99,14 @@ final class StreamCredentials: @unchecked Sendable {
     func trust(_ path: String, _ content: [UInt8]) throws(TLSFault) {
         let count = withDatum(content) { gnutls_certificate_set_x509_trust_mem(handle, $0, GNUTLS_X509_FMT_PEM) }
         guard count > 0 else {
-            throw .file(path: path, reason: "holds no authority's certificate in PEM form" + (count < 0 ? ": \(tlsReason(count))" : ""))
+            throw .file(path: path, reason: "contains no CA certificate in PEM form" + (count < 0 ? ": \(tlsReason(count))" : ""))
         }
     }
 
-    /// Trusts the authorities that the system trusts.
+    /// Trusts the CAs in the system trust store.
     func trustSystem() { gnutls_certificate_set_x509_system_trust(handle) }
 
-    /// The content of a certificate or key file. Blocks.
+    /// Reads a certificate or key file, blocking the calling thread.
     static func read(_ path: String) throws(TLSFault) -> [UInt8] {
         do throws(SystemError) {
             return try Files.read(path, limit: fileBytes)
@@ -116,7 +116,7 @@ final class StreamCredentials: @unchecked Sendable {
     }
 }
 
-/// GnuTLS's words for one of its error codes.
+/// GnuTLS's description of an error code.
 func tlsReason(_ code: CInt) -> String { gnutls_strerror(code).map { String(cString: $0) } ?? "error \(code)" }
 
 func check(_ call: String, _ result: CInt) throws(TLSFault) {
@@ -124,7 +124,7 @@ func check(_ call: String, _ result: CInt) throws(TLSFault) {
 }
 
 private func withDatum(_ bytes: [UInt8], _ body: (UnsafePointer<gnutls_datum_t>) -> CInt) -> CInt {
-    // The library does not write to what it is given to read.
+    // GnuTLS does not write to its input.
     bytes.withUnsafeBufferPointer { buffer in
         var datum = gnutls_datum_t(data: UnsafeMutablePointer(mutating: buffer.baseAddress), size: UInt32(buffer.count))
         return body(&datum)

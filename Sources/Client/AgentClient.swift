@@ -11,7 +11,7 @@ import PatinaWeb
 /// All clients in a process share their connections, so there is nothing to close. Cancelling a task aborts its request, and leaving a loop
 /// over rows or events closes that connection.
 public struct AgentClient: Sendable {
-    let agents: Agents
+    let agents: AgentPool
     let token: String?
 
     /// How long a request may wait for its response, unless its own timeouts need longer. No retry starts after this time. A transaction
@@ -50,14 +50,14 @@ public struct AgentClient: Sendable {
     /// `idempotencyKey`, and `changes`, always use the first agent, because keys and change ids are local to one agent.
     public init(_ urls: [String], token: String? = nil, tls: TLSOptions = TLSOptions()) throws(AgentClientError) {
         guard !urls.isEmpty else { throw .misuse("a client needs the URL of at least one agent") }
-        agents = Agents(try urls.map { (url) throws(AgentClientError) in try AgentURL(url, tls: tls) })
+        agents = AgentPool(try urls.map { (url) throws(AgentClientError) in try AgentURL(url, tls: tls) })
         try Self.check(token)
         self.token = token
     }
 
     /// Creates a client for a resolved endpoint.
     package init(_ endpoint: WebEndpoint, bearerToken: String? = nil) {
-        agents = Agents([AgentURL(endpoint)])
+        agents = AgentPool([AgentURL(endpoint)])
         token = bearerToken
     }
 

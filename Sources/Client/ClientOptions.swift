@@ -35,7 +35,7 @@ public struct ExecuteOptions: Hashable, Sendable {
 
 extension ExecuteOptions {
     /// How long to wait for the response: the default, or longer if the options allow the agent more time.
-    func patience(for statements: Int, atLeast usual: Duration) -> Duration {
+    func timeLimit(for statements: Int, atLeast usual: Duration) -> Duration {
         guard timeout != nil || wait != nil else { return usual }
         let year = Duration.seconds(365 * 86_400)
         let waiting = wait == nil ? .zero : waitTimeout ?? .seconds(10)

@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Statistics on the cost of subscriptions and on slow subscribers.
-package struct FollowingLoad: Hashable, Sendable {
+package struct SubscriptionLoad: Hashable, Sendable {
     package struct Query: Hashable, Sendable {
         package var id: SubscriptionID
         /// With expanded parameters.
@@ -31,13 +31,13 @@ package struct FollowingLoad: Hashable, Sendable {
 
 extension Subscriptions {
     /// Reads only in-memory state.
-    package func loads() -> FollowingLoad {
+    package func loads() -> SubscriptionLoad {
         let now = now()
-        var load = FollowingLoad()
+        var load = SubscriptionLoad()
         load.queries = all.map { subscription in
             let identity = subscription.identity
             let next = subscription.clients.lazy.map(\.next).min() ?? .max
-            return FollowingLoad.Query(
+            return SubscriptionLoad.Query(
                 id: subscription.id, sql: identity.utf8.firstIndex(of: 0).map { String(identity[..<$0]) } ?? identity,
                 tables: subscription.plan.tables, listeners: subscription.clients.count, rows: subscription.result.count,
                 cost: subscription.cost.total,
@@ -45,7 +45,7 @@ extension Subscriptions {
                 stalled: now - (subscription.clients.lazy.filter(\.isBusy).map(\.busySince).min() ?? now))
         }
         load.cost = load.queries.reduce(formerCost) { $0 + $1.cost }
-        load.resultBytes = limits.resultBytes - room.spare
+        load.resultBytes = limits.resultBytes - budget.spare
         (load.tableFollowers, load.changeFollowers) = (tables.count, changeClients.count)
         return load
     }

@@ -7,13 +7,13 @@ extension Subscriptions {
     ///
     /// - Parameter timeSlice: nil uses the default.
     func runHere<Result>(
-        _ subscription: Subscription, bytes: Int, patience: Duration? = nil, _ body: (Evaluator.Bound) throws(StoreError) -> Result
+        _ subscription: Subscription, bytes: Int, timeLimit: Duration? = nil, _ body: (Evaluator.Bound) throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
         guard longRuns != nil else { return try body(Evaluator.Bound(steps: limits.work, isOver: nil, bytes: bytes)) }
-        let (began, allowed) = (clock.start(), patience ?? limits.patience)
+        let (began, allowed) = (clock.start(), timeLimit ?? limits.timeSlice)
         defer {
             subscription.cost.add(clock.work(since: began), now: began.wall)
-            if clock.hasWorked(longerThan: limits.patience * Self.overrun, since: began) {
+            if clock.hasWorked(longerThan: limits.timeSlice * Self.overrun, since: began) {
                 // A single overrun may be the machine's fault.
                 if subscription.overruns > 0 { subscription.awayUntil = now() + limits.away }
                 subscription.overruns += 1
@@ -31,7 +31,7 @@ extension Subscriptions {
         let run = LongRun(
             number: nextLongRun, timeLimit: limits.longRun, sql: subscription.plan.wholeSQL, parameters: subscription.parameters,
             layout: subscription.plan.layout, schema: try evaluator.connection.schemaVersion(),
-            share: ResultRoom.Share(room, own: subscription.countedBytes + 1 << 20))
+            share: ResultBudget.Share(budget, own: subscription.countedBytes + 1 << 20))
         nextLongRun += 1
         subscription.isLong = true
         subscription.touched = .nothing
@@ -51,12 +51,12 @@ extension Subscriptions {
         switch result.outcome {
         case .found(let rows, let share):
             subscription.longRun = .arrived(rows, share, took: took)
-            subscription.isLong = took > limits.patience
+            subscription.isLong = took > limits.timeSlice
             if !subscription.isLong { (subscription.overruns, subscription.awayUntil) = (0, .zero) }
             subscription.restsUntil = now() + took * limits.restFactor
         case .schemaChanged:
             subscription.touched = .everything
-            subscription.restsUntil = now() + limits.patience
+            subscription.restsUntil = now() + limits.timeSlice
         case .failed(.interrupted): failed(subscription, Self.takesTooLong)
         case .failed(let error):
             note(error)

@@ -3,12 +3,12 @@ import PatinaStore
 /// Decides which results stay in memory: those that fit in `SubscriptionLimits.resultBytes` and had a client recently.
 extension Subscriptions {
     /// The unused bytes of the budget.
-    var spareBytes: Int { room.spare }
+    var spareBytes: Int { budget.spare }
 
     /// Updates the budget with the subscription's result and the few copies of its SQL.
     func count(_ subscription: Subscription) {
         let bytes = subscription.isRemoved ? 0 : subscription.result.bytes + 4 * subscription.identity.utf8.count
-        room.add(bytes - subscription.countedBytes)
+        budget.add(bytes - subscription.countedBytes)
         subscription.countedBytes = bytes
     }
 

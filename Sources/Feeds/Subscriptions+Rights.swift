@@ -54,15 +54,15 @@ extension Subscriptions {
     }
 
     /// Like `subscribeToTable`, with a rights check.
-    package func follow(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
-        guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return follow(table, sink) }
+    package func subscribeToTable(_ table: String, _ sink: any TableSink, by bearer: Bearer?) -> ClientNumber? {
+        guard let rights = bearer?.rights, !rights.followsEverything, !rights.mayFollow(table) else { return subscribeToTable(table, sink) }
         sink.refuse(.forbidden("no such table: \(table), or the token \(rights.name) may not follow it"))
         return nil
     }
 
     /// Like `subscribeToChanges`, limited to the tables that the token may subscribe to.
-    package func followChanges(after last: UInt64?, _ sink: any ChangeFeedSink, by bearer: Bearer?) -> ClientNumber {
-        let number = followChanges(after: last, sink)
+    package func subscribeToChanges(after last: UInt64?, _ sink: any ChangeFeedSink, by bearer: Bearer?) -> ClientNumber {
+        let number = subscribeToChanges(after: last, sink)
         if let rights = bearer?.rights, !rights.followsEverything { changeClients.last?.rights = rights }
         return number
     }

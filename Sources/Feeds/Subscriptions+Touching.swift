@@ -50,14 +50,14 @@ extension Subscriptions {
     private func partitions(of subscription: Subscription, by step: Int, until end: Instant) -> [[UInt8]]? {
         let now = now()
         guard !subscription.isHardToTouch, subscription.awayUntil <= now, now <= end + limits.turn else { return nil }
-        let patience = now > end ? limits.haste : limits.patience
+        let timeLimit = now > end ? limits.shortTimeSlice : limits.timeSlice
         do throws(StoreError) {
-            return try runHere(subscription, bytes: .max, patience: patience) { bound throws(StoreError) in
+            return try runHere(subscription, bytes: .max, timeLimit: timeLimit) { bound throws(StoreError) in
                 try evaluator.touched(by: step, subscription.plan, subscription.parameters, bound)
             }
         } catch {
             // It would be just as slow next time.
-            if error == .interrupted, patience == limits.patience { subscription.isHardToTouch = true }
+            if error == .interrupted, timeLimit == limits.timeSlice { subscription.isHardToTouch = true }
             return nil
         }
     }

@@ -71,12 +71,12 @@ extension Subscriptions {
     ///
     /// - Returns: the error if the database could not be read. No client was notified then, and the next turn retries.
     @discardableResult
-    public func take(_ commits: [CommittedChanges]) -> StoreError? { take(commits, beforeTelling: {}) }
+    public func take(_ commits: [CommittedChanges]) -> StoreError? { take(commits, beforeNotifying: {}) }
 
     /// Like `take(_:)`.
     ///
     /// - Parameter beforeNotifying: called when the results are up to date, unless there is an error.
-    package func take(_ commits: [CommittedChanges], beforeTelling: () -> Void) -> StoreError? {
+    package func take(_ commits: [CommittedChanges], beforeNotifying: () -> Void) -> StoreError? {
         var changed = ChangedRows(commits)
         do throws(StoreError) {
             if !restricted.isEmpty { try admitAgain() }
@@ -101,7 +101,7 @@ extension Subscriptions {
             if isReady { started.append(start) } else { starting.append(start) }
         }
         for start in started where owners[start.client.number] != nil { begin(start.client, of: start.subscription, start.request) }
-        beforeTelling()
+        beforeNotifying()
         for subscription in news {
             for client in subscription.clients { send(to: client, of: subscription) }
             // A client that is more than one batch behind reads from the log.
@@ -210,7 +210,7 @@ extension Subscriptions {
             guard !isFirst else {
                 subscription.time = found.took ?? now() - began
                 count(subscription)
-                if spareBytes < 0 { throw room.judged(tooMuchMemory) }
+                if spareBytes < 0 { throw budget.judged(tooMuchMemory) }
                 try log.save(subscription.number, subscription.id, subscription.query, subscription.result, lastChange: 0)
                 return false
             }
@@ -273,7 +273,7 @@ extension Subscriptions {
                 return nil
             }
             if error == .interrupted { throw Self.takesTooLong }
-            throw room.judged(error)
+            throw budget.judged(error)
         }
     }
 

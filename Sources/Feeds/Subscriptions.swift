@@ -33,7 +33,7 @@ public final class Subscriptions {
     /// The evaluator's temporary tables still belong to the previous schema.
     var hasOldSchema = false
     /// Holds the sum of all subscriptions' `countedBytes`.
-    let room: ResultRoom
+    let budget: ResultBudget
     var endings: [(query: String, reason: String)] = []
     /// Database corruption that a subscribed query has found.
     public internal(set) var damage: StoreError?
@@ -78,7 +78,7 @@ public final class Subscriptions {
         clock = WorkClock(now: now, worked: worked)
         self.resumed = resumed
         self.longRuns = longRuns
-        room = ResultRoom(limit: limits.resultBytes)
+        budget = ResultBudget(limit: limits.resultBytes)
         evaluator = try Evaluator(try readers.makeEvaluation())
         self.log = try SubscriptionLog(log, boot: boot)
         for saved in try self.log.saved() { restore(saved) }

@@ -28,7 +28,7 @@ extension Subscriptions {
     ///
     /// - Parameter table: the exact, case-sensitive name.
     /// - Returns: nil if the client was refused.
-    public func follow(_ table: String, _ sink: any TableSink) -> ClientNumber? {
+    public func subscribeToTable(_ table: String, _ sink: any TableSink) -> ClientNumber? {
         guard admits(table, sink) else { return nil }
         let client = TableClient(number: nextClient, table: table, sink: sink)
         nextClient += 1
@@ -55,7 +55,7 @@ extension Subscriptions {
     }
 
     func tellTables(_ changed: ChangedRows) {
-        for client in tables where client.isOpen { tell(client, changed) }
+        for client in tables where client.isOpen { notify(client, changed) }
         for client in tables where client.isSettled && !client.isOpen {
             guard admits(client.table, client.sink) else {
                 tables.removeAll { $0 === client }
@@ -69,7 +69,7 @@ extension Subscriptions {
         }
     }
 
-    private func tell(_ client: TableClient, _ changed: ChangedRows) {
+    private func notify(_ client: TableClient, _ changed: ChangedRows) {
         if changed.changesSchema, evaluator.schema.table(named: client.table) == nil {
             return end(client, "the table was dropped", code: .noSuchTable)
         }

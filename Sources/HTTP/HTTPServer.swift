@@ -27,7 +27,7 @@ public final class HTTPServer: Sendable {
         /// Health problems that `GET /v1/status` reports in addition to the node's. Called for each request.
         public var problems: @Sendable () -> [String] = { [] }
         /// Builds the response of `GET /v1/cluster`, or returns nil after shutdown. If unset, that route and the cluster page are disabled.
-        package var overview: (@Sendable () async -> ClusterAnswer?)?
+        package var overview: (@Sendable () async -> ClusterSnapshot?)?
 
         public init() {}
     }
@@ -55,7 +55,7 @@ public final class HTTPServer: Sendable {
             limits: configuration.limits,
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),
-            problems: configuration.problems, overview: configuration.overview.map { SharedAnswer($0) })
+            problems: configuration.problems, overview: configuration.overview.map { CachedResponse($0) })
     }
 
     /// Creates a server for another socket of the same agent. The two servers share their limits.

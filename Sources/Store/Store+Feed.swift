@@ -1,7 +1,7 @@
 import PatinaCore
 
 extension Store {
-    /// Keeps all changes from now on, for programs that follow them (`Subscriptions.followChanges`), until nobody has asked for a week.
+    /// Keeps all changes from now on, for programs that follow them (`Subscriptions.subscribeToChanges`), until nobody has asked for a week.
     public func keepChangeHistory() throws(StoreError) {
         try checkUsable()
         guard context.recorder != nil else { return }

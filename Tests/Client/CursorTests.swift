@@ -9,7 +9,7 @@ import Testing
 extension StreamCursor {
     /// What a program hears of these lines.
     fileprivate mutating func take(_ lines: String...) throws -> [Event] {
-        try lines.compactMap { try take(AnswerLine(Array($0.utf8), "GET test"), "GET test") }
+        try lines.compactMap { try take(ResponseLine(Array($0.utf8), "GET test"), "GET test") }
     }
 }
 
@@ -122,6 +122,6 @@ extension StreamCursor {
             #"{"notify":[[1]]}"#, #"{"change":{"id":1}}"#, #"{"eoq":{}} x"#,
         ])
     func badLines(text: String) {
-        #expect(throws: AgentClientError.self) { try AnswerLine(Array(text.utf8), "") }
+        #expect(throws: AgentClientError.self) { try ResponseLine(Array(text.utf8), "") }
     }
 }

@@ -72,7 +72,7 @@ import Testing
         func follow(after last: UInt64? = nil) throws -> Reader {
             try store.keepChangeHistory()
             let reader = Reader()
-            _ = subscriptions.followChanges(after: last, reader)
+            _ = subscriptions.subscribeToChanges(after: last, reader)
             subscriptions.turn()
             return reader
         }

@@ -55,7 +55,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         let (failing, all, other, table) = (
             node.follow(query), node.follow("SELECT id FROM docs"), node.follow("SELECT id FROM other"), TableClient()
         )
-        _ = node.subscriptions.follow("docs", table)
+        _ = node.subscriptions.subscribeToTable("docs", table)
         node.turn()
         try node.write("INSERT INTO docs VALUES \(row)")
         node.turn()
@@ -225,7 +225,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         var next: SharedTransaction? = SharedTransaction(
             [Statement("INSERT INTO other VALUES (1)")],
             didEnd: {
-                _ = node.subscriptions.follow("docs", table)
+                _ = node.subscriptions.subscribeToTable("docs", table)
                 node.subscriptions.prepareTurn()
             })
         _ = node.store.transactTogether { next.take() }
@@ -243,7 +243,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
     func droppedBeforeFirstTurn() throws {
         let node = try FollowingNode(Self.schema)
         let table = TableClient()
-        #expect(node.subscriptions.follow("docs", table) != nil)
+        #expect(node.subscriptions.subscribeToTable("docs", table) != nil)
         let drop = SchemaFile(path: "schema.sql", text: "DROP TABLE IF EXISTS docs")
         _ = try node.store.applySchema([drop], allowDestructive: true)
         #expect(node.feed.hasNewSchema)
@@ -256,7 +256,7 @@ private final class TableClient: TableSink, @unchecked Sendable {
         let node = try FollowingNode(Self.schema)
         try node.write("INSERT INTO docs VALUES (1, 'a', 1), (2, 'b', 2)")
         let table = TableClient()
-        _ = node.subscriptions.follow("docs", table)
+        _ = node.subscriptions.subscribeToTable("docs", table)
         node.turn()
         try node.write("UPDATE docs SET data = 'a' WHERE id = 1", "REPLACE INTO docs VALUES (2, 'b', 2)")
         node.turn()

@@ -122,7 +122,7 @@ struct FollowingRightsTests {
     func keys() {
         for table in ["mine", "secret", "absent", "__patina_members"] {
             let sink = Keys()
-            _ = node.subscriptions.follow(table, sink, by: token)
+            _ = node.subscriptions.subscribeToTable(table, sink, by: token)
             #expect(sink.refusal?.code == (table == "mine" ? nil : .forbidden))
         }
     }
@@ -131,7 +131,7 @@ struct FollowingRightsTests {
     func feed() throws {
         try node.store.keepChangeHistory()
         let reader = ChangeHistoryTests.Reader()
-        _ = node.subscriptions.followChanges(after: nil, reader, by: token)
+        _ = node.subscriptions.subscribeToChanges(after: nil, reader, by: token)
         node.turn()
         try node.write("INSERT INTO secret VALUES (7, 1)")
         try node.write("INSERT INTO mine VALUES (1, 1), (2, 1)", "INSERT INTO secret VALUES (8, 1)")
@@ -151,14 +151,14 @@ struct FollowingRightsTests {
     func quiet() throws {
         try node.store.keepChangeHistory()
         let (reader, free, later) = (ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader(), ChangeHistoryTests.Reader())
-        _ = node.subscriptions.followChanges(after: nil, reader, by: token)
-        _ = node.subscriptions.followChanges(after: nil, free)
+        _ = node.subscriptions.subscribeToChanges(after: nil, reader, by: token)
+        _ = node.subscriptions.subscribeToChanges(after: nil, free)
         node.turn()
         for id in 1...ChangeClient.silentCommitsMaximum { try node.write("INSERT INTO secret VALUES (\(id), 1)") }
         node.turn()
         #expect(reader.events.isEmpty && reader.position == free.events.last?.id)
         try node.write("INSERT INTO mine VALUES (1, 1)")
-        _ = node.subscriptions.followChanges(after: reader.position, later, by: token)
+        _ = node.subscriptions.subscribeToChanges(after: reader.position, later, by: token)
         node.turn()
         #expect(later.text == ["+1"])
     }

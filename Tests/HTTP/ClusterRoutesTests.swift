@@ -8,7 +8,7 @@ import Testing
 @testable import PatinaHTTP
 
 @Suite("the page of the cluster") struct ClusterRoutesTests {
-    private static let open = configured { $0.overview = { ClusterAnswer { _ in Array(#"{"health":"ok"}"#.utf8) } } }
+    private static let open = configured { $0.overview = { ClusterSnapshot { _ in Array(#"{"health":"ok"}"#.utf8) } } }
 
     @Test("cluster: switched off, both say how to switch on", arguments: ["/cluster", "/v1/cluster"])
     func switchedOff(path: String) async throws {
@@ -56,7 +56,7 @@ import Testing
     func sharing() async {
         let made = ScriptedBackend.Box(Mutex<UInt8>(0))
         let (expired, never) = (OneShot<Void>(), OneShot<Void>())
-        let shared = SharedAnswer<[UInt8]> {
+        let shared = CachedResponse<[UInt8]> {
             made.mutex.withLock { count in
                 count += 1
                 return [count]

@@ -95,7 +95,7 @@ import Testing
         #expect(CheckHealthProtocol.request("", host: "a:1", patience: .seconds(2)).body == [0, 0, 0, 0, 0])
         func status(_ body: [UInt8], _ code: String? = "0", status: Int = 200) -> ServiceHealth {
             let fields = code.map { [HeaderField("grpc-status", $0)] } ?? []
-            return CheckHealthProtocol.result(HTTP2Answer(status: status, fields: fields, body: body)).status
+            return CheckHealthProtocol.result(HTTP2Response(status: status, fields: fields, body: body)).status
         }
         #expect(status([0, 0, 0, 0, 2, 8, 1]) == .passing)
         for answer in [[0, 0, 0, 0, 2, 8, 2], [0, 0, 0, 0, 0], [], [0, 0, 0, 0, 2, 8]] as [[UInt8]] { #expect(status(answer) == .critical) }

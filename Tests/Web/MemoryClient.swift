@@ -54,12 +54,12 @@ private final class Pipe: ByteTransport {
 final class MemoryClient {
     private let pipe = Pipe()
     private let connection: WebConnection
-    private(set) var wishes = WebConnection.Wishes()
+    private(set) var demand = WebConnection.ConnectionDemand()
     let budget: BodyBudget
 
     /// - Parameter date: nil: answers say nothing of the time.
     init(
-        _ handler: any WebHandler = ScriptedHandler(), limits: WebLimits = WebLimits(), budget: BodyBudget? = nil, date: AnswerDate? = nil
+        _ handler: any WebHandler = ScriptedHandler(), limits: WebLimits = WebLimits(), budget: BodyBudget? = nil, date: DateHeader? = nil
     ) {
         self.budget = budget ?? BodyBudget(limit: limits.bodiesBytes)
         connection = WebConnection(limits: limits, handler: handler, budget: self.budget, transport: pipe, date: date)
@@ -68,7 +68,7 @@ final class MemoryClient {
     deinit { connection.close() }
 
     func send(_ bytes: [UInt8]) {
-        bytes.withUnsafeBytes { wishes = connection.receive($0) }
+        bytes.withUnsafeBytes { demand = connection.receive($0) }
         turn()
     }
 
@@ -79,16 +79,16 @@ final class MemoryClient {
         while pipe.state.withLock({ state in
             defer { state.isWoken = false }
             return state.isWoken
-        }) { wishes = connection.resume() }
+        }) { demand = connection.resume() }
     }
 
-    func pass(_ duration: Duration) { wishes = connection.tick(duration) }
-    func drain(isFinal: Bool) { wishes = connection.drain(isFinal: isFinal) }
+    func pass(_ duration: Duration) { demand = connection.tick(duration) }
+    func drain(isFinal: Bool) { demand = connection.drain(isFinal: isFinal) }
 
     /// The socket takes so many bytes from now on.
     func setRoom(_ room: Int) {
         pipe.state.withLock { $0.room = room }
-        if wishes.wantsWrite { wishes = connection.resume(isWritable: true) }
+        if demand.wantsWrite { demand = connection.resume(isWritable: true) }
         turn()
     }
 

@@ -55,7 +55,7 @@ struct HTTPListener: FrontEndListener {
         if api.hasClusterPage {
             settings.overview = { [statusCollector = context.statusCollector] in
                 guard let overview = await statusCollector.overview(withLags: true) else { return nil }
-                return ClusterAnswer { overview.json(for: $0).json() }
+                return ClusterSnapshot { overview.json(for: $0).json() }
             }
         }
         settings.limits.bodyBytes = api.maximumBodyBytes

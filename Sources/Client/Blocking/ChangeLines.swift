@@ -15,7 +15,7 @@ package final class ChangeLines {
     /// Waits for the next line and returns it without leading spaces or its line feed. Nil when the agent ends the feed.
     package func next() throws(AgentClientError) -> [UInt8]? {
         guard let line = try response.line(place) else { return nil }
-        switch try AnswerLine(line, place) {
+        switch try ResponseLine(line, place) {
         case .position(let id), .missing(let id, _): last = id
         case .rowChange(let change): last = change.id
         case .failure(let reason, let code): throw .lost(request: place, reason: reason).with(code)

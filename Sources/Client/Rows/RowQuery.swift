@@ -61,7 +61,7 @@ public struct RowQuery: AsyncSequence, Sendable {
     public func one<T: Decodable>(as type: T.Type) async throws(AgentClientError) -> T { try await one().decode(type) }
 
     /// How long the agent may be silent. It may first wait for `after` for as long as it may take for a row.
-    private var patience: Duration {
+    private var timeLimit: Duration {
         guard let timeout, timeout > .zero else { return client.timeout }
         return timeout * (after.isEmpty ? 1 : 2) + AgentClient.grace
     }
@@ -98,10 +98,10 @@ public struct RowQuery: AsyncSequence, Sendable {
             hasBegun = true
             let client = query.client
             let request = try AgentRequest.query(query.statement, timeout: query.timeout, after: query.after, blobs: .base64)
-            var attempts = Attempts(client, retries: client.retries, patience: query.patience)
+            var attempts = RetryState(client, retries: client.retries, timeLimit: query.timeLimit)
             while true {
                 do throws(AgentClientError) {
-                    answer = try await client.open(request, at: attempts.agent, patience: query.patience)
+                    answer = try await client.open(request, at: attempts.agent, timeLimit: query.timeLimit)
                     // The agent stops sending keep-alives after an hour.
                     if query.timeout == .zero { answer?.response.limitSilence(to: nil) }
                     let row = try await following()
@@ -109,7 +109,7 @@ public struct RowQuery: AsyncSequence, Sendable {
                     return row
                 } catch {
                     (answer, reader, lines) = (nil, RowReader(), [])
-                    guard try await attempts.goOn(after: error) else { throw error }
+                    guard try await attempts.waitForRetry(after: error) else { throw error }
                 }
             }
         }

@@ -15,15 +15,15 @@ extension AgentClient {
     /// - Parameter retries: the number of rounds over all agents after the first.
     func answer<Answer>(to call: AgentCall<Answer>, retries: Int) async throws(AgentClientError) -> Answer {
         let request = try call.request.get()
-        var attempts = Attempts(self, retries: retries, patience: timeout)
+        var attempts = RetryState(self, retries: retries, timeLimit: timeout)
         while true {
             do throws(AgentClientError) {
-                let (response, place) = try await send(request, to: attempts.agent, through: agents.reads, patience: timeout)
+                let (response, place) = try await send(request, to: attempts.agent, through: agents.reads, timeLimit: timeout)
                 let answer = try call.read(response.head, try await response.whole(place), place)
                 agents.prefer(attempts.agent)
                 return answer
             } catch {
-                guard try await attempts.goOn(after: error) else { throw error }
+                guard try await attempts.waitForRetry(after: error) else { throw error }
             }
         }
     }
@@ -32,9 +32,9 @@ extension AgentClient {
     ///
     /// - Parameter lostStatus: the status by which the agent reports that a stream cannot resume.
     func open(
-        _ request: AgentRequest, at agent: Int, patience: Duration, lostStatus: Int? = nil
+        _ request: AgentRequest, at agent: Int, timeLimit: Duration, lostStatus: Int? = nil
     ) async throws(AgentClientError) -> (response: AsyncResponse, place: String) {
-        let (response, place) = try await send(request, to: agent, through: agents.reads, patience: patience)
+        let (response, place) = try await send(request, to: agent, through: agents.reads, timeLimit: timeLimit)
         guard response.head.status != 200 else { return (response, place) }
         let body = try await response.whole(place)
         let refusal = AgentClientError.refusal(response.head, body, place)
@@ -49,14 +49,14 @@ extension AgentClient {
 
     /// - Parameter timeLimit: applies separately to waiting for a slot, for the response headers and for each chunk.
     func send(
-        _ request: AgentRequest, to agent: Int, through turnstile: Turnstile, patience: Duration
+        _ request: AgentRequest, to agent: Int, through limiter: RequestLimiter, timeLimit: Duration
     ) async throws(AgentClientError) -> (AsyncResponse, String) {
         let place = place(of: request, at: agent)
-        guard await turnstile.enter(within: patience) else {
+        guard await limiter.enter(within: timeLimit) else {
             if Task.isCancelled { throw .cancelled }
-            throw .unreachable(request: place, reason: "\(Agents.requestsAtOnce) earlier requests are still waiting for their responses")
+            throw .unreachable(request: place, reason: "\(AgentPool.requestsAtOnce) earlier requests are still waiting for their responses")
         }
-        defer { turnstile.leave() }
+        defer { limiter.leave() }
         var token = token
         do { if let tokenSource { token = try await tokenSource() } } catch {
             throw Task.isCancelled ? .cancelled : .unreachable(request: place, reason: "there is no token: \(error)")
@@ -66,19 +66,19 @@ extension AgentClient {
         var isTypedRefused = false
         if let typed = request.typedBody, agents.takesTyped(agent) {
             request.body = typed
-            let response = try await send(encoded(request, at: agent, token: token), to: agent, patience: patience, place)
+            let response = try await send(encoded(request, at: agent, token: token), to: agent, timeLimit: timeLimit, place)
             // Nothing ran. Retrying in the fallback form shows whether the form was the cause.
             guard response.head.status == 400 || response.head.status == 422 else { return (response, place) }
             isTypedRefused = true
         }
         if let statements = request.untypedBody { request.body = statements.json() }
-        let response = try await send(encoded(request, at: agent, token: token), to: agent, patience: patience, place)
+        let response = try await send(encoded(request, at: agent, token: token), to: agent, timeLimit: timeLimit, place)
         if isTypedRefused, response.head.status == 200 { agents.noteUntyped(agent) }
         return (response, place)
     }
 
     private func send(
-        _ request: ClientRequest, to agent: Int, patience: Duration, _ place: String
+        _ request: ClientRequest, to agent: Int, timeLimit: Duration, _ place: String
     ) async throws(AgentClientError) -> AsyncResponse {
         var failure: HTTPClientError?
         do throws(HTTPClientError) {
@@ -86,8 +86,8 @@ extension AgentClient {
                 do throws(HTTPClientError) {
                     // The connect timeout must expire first, because only then is it certain that nothing was sent.
                     let response = try await Self.connections.send(
-                        request, to: endpoint, timeout: patience, patience: min(connectTimeout, patience / 2))
-                    response.limitSilence(to: patience)
+                        request, to: endpoint, timeout: timeLimit, connectTimeout: min(connectTimeout, timeLimit / 2))
+                    response.limitSilence(to: timeLimit)
                     return response
                 } catch {
                     // Nothing was sent, so the host's next address can be tried.

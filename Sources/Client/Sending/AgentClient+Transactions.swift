@@ -10,9 +10,9 @@ extension AgentClient {
         options.idempotencyKey = ownKey ?? "\(UInt64.random(in: 0...UInt64.max))-\(UInt64.random(in: 0...UInt64.max))"
         let call = AgentCall.execute(statements, options, blobs: .base64)
         let request = try call.request.get()
-        let patience = options.patience(for: statements.count, atLeast: timeout)
+        let timeLimit = options.timeLimit(for: statements.count, atLeast: timeout)
         // The caller's own key may have been sent before, and only the agent that received it knows it.
-        var attempts = Attempts(self, beginningWith: ownKey == nil ? nil : 0, retries: options.retries, patience: patience)
+        var attempts = RetryState(self, beginningWith: ownKey == nil ? nil : 0, retries: options.retries, timeLimit: timeLimit)
         attempts.isPinned = ownKey != nil
         var doubt: AgentClientError?
         if let ownKey, agents.isInDoubt(ownKey) {
@@ -21,7 +21,7 @@ extension AgentClient {
         while true {
             var isVerdict = false
             do throws(AgentClientError) {
-                let reply = try await attempt(request, call, at: attempts.agent, patience: patience, &isVerdict)
+                let reply = try await attempt(request, call, at: attempts.agent, timeLimit: timeLimit, &isVerdict)
                 agents.prefer(attempts.agent)
                 if let ownKey { agents.note(ownKey, isInDoubt: false) }
                 guard !options.acceptsLostRows, reply.results.contains(where: \.areRowsLost) else { return reply }
@@ -45,7 +45,7 @@ extension AgentClient {
                     throw error
                 case .refused, .unreachable, .malformed, .misuse: break
                 }
-                if try await attempts.goOn(after: error) { continue }
+                if try await attempts.waitForRetry(after: error) { continue }
                 guard case .broken(let request, let reason)? = doubt, doubt != error else { throw error }
                 throw .broken(request: request, reason: "\(reason); the last attempt: \(error.reason)")
             }
@@ -56,10 +56,10 @@ extension AgentClient {
     ///
     /// - Parameter isVerdict: set if the agent looked up the key before it failed, which proves that no earlier attempt committed either.
     private func attempt(
-        _ request: AgentRequest, _ call: AgentCall<TransactionReply>, at agent: Int, patience: Duration, _ isVerdict: inout Bool
+        _ request: AgentRequest, _ call: AgentCall<TransactionReply>, at agent: Int, timeLimit: Duration, _ isVerdict: inout Bool
     ) async throws(AgentClientError) -> TransactionReply {
         do throws(AgentClientError) {
-            let (response, place) = try await send(request, to: agent, through: agents.writes, patience: patience)
+            let (response, place) = try await send(request, to: agent, through: agents.writes, timeLimit: timeLimit)
             let (head, body) = (response.head, try await response.whole(place))
             if head.status != 200 {
                 switch Self.meaning(head, body) {

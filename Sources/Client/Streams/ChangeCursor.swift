@@ -37,14 +37,14 @@ public struct ReplicatedChange: Hashable, Sendable {
         self.init(id: 0, commit: 0, table: "", key: [])
         try reader.readObject { (reader, name) throws(JSONError) in
             switch name {
-            case "id": id = try AnswerLine.number(&reader)
-            case "commit": commit = try AnswerLine.number(&reader)
+            case "id": id = try ResponseLine.number(&reader)
+            case "commit": commit = try ResponseLine.number(&reader)
             case "table": table = try reader.readString()
-            case "key": key = try AnswerLine.values(&reader)
+            case "key": key = try ResponseLine.values(&reader)
             case "old": old = try Self.row(&reader)
             case "new": new = try Self.row(&reader)
             case "actor": actor = ActorID(try reader.readString())
-            case "version": version = try AnswerLine.number(&reader)
+            case "version": version = try ResponseLine.number(&reader)
             default: try reader.skipValue()
             }
         }
@@ -98,7 +98,7 @@ struct ChangeCursor: StreamCursor {
 
     mutating func opened(id: String?) -> ChangeEvent? { nil }
 
-    mutating func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> ChangeEvent? {
+    mutating func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> ChangeEvent? {
         switch line {
         case .position(let id):
             // Later position lines only advance the cursor.

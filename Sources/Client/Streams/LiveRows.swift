@@ -11,13 +11,13 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(follower: events.follower, decode: decode) }
 
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
-        private var follower: StreamFollower<SubscriptionEvent>
+        private var follower: ReconnectingStream<SubscriptionEvent>
         private let decode: @Sendable (ResultRow) throws(AgentClientError) -> Row
         private var rows = RowsByID<Row>()
         private var isWhole = false
 
         fileprivate init(
-            follower: StreamFollower<SubscriptionEvent>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
+            follower: ReconnectingStream<SubscriptionEvent>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
         ) {
             self.follower = follower
             self.decode = decode
@@ -35,9 +35,9 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
         /// Like `next`, but returns nil if the result does not change in time. The stream continues afterwards, unlike after a task
         /// cancellation.
         public mutating func next(
-            within patience: Duration, isolation actor: isolated (any Actor)? = #isolation
+            within timeLimit: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> [Row]? {
-            let deadline = ContinuousClock.now + patience
+            let deadline = ContinuousClock.now + timeLimit
             while case let events = try await follower.next(within: deadline - .now), !events.isEmpty {
                 for event in events { try take(event) }
                 if isWhole { return rows.rows }

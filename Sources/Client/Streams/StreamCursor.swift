@@ -18,7 +18,7 @@ protocol StreamCursor<Event>: Sendable {
     /// Consumes a line and returns the event for the application, if any. Throws `lost` if something was missed.
     ///
     /// - Parameter place: names the request in errors.
-    mutating func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> Event?
+    mutating func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> Event?
 
     /// Forgets the position, so that `next` starts over.
     mutating func restart(because reason: String)

@@ -40,7 +40,7 @@ struct SubscriptionCursor: StreamCursor {
         return nil
     }
 
-    mutating func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> SubscriptionEvent? {
+    mutating func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> SubscriptionEvent? {
         self.place = place
         switch (line, columns) {
         case (.failure(let reason, let code), _): throw .lost(request: place, reason: reason).with(code)

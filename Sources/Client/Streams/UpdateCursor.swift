@@ -23,7 +23,7 @@ struct UpdateCursor: StreamCursor {
         return .begin(reason: reason)
     }
 
-    func take(_ line: AnswerLine, _ place: String) throws(AgentClientError) -> UpdateEvent? {
+    func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> UpdateEvent? {
         switch line {
         case .notice(.delete, let key): return .delete(key: key)
         case .notice(_, let key): return .update(key: key)

@@ -6,7 +6,7 @@ import PatinaStore
 /// SQLite evaluates everything, so Patina never has its own interpretation of a query.
 final class Evaluator {
     let connection: EvaluationConnection
-    private(set) var schema = FollowedSchema(tables: [], views: [:], aggregates: [])
+    private(set) var schema = SubscriptionSchema(tables: [], views: [:], aggregates: [])
     /// The tables whose temporary tables exist.
     private var prepared: Set<String> = []
     /// The tables whose affected keys may be left over from a failed statement.
@@ -36,7 +36,7 @@ final class Evaluator {
         }
         prepared = []
         needsEmptying = []
-        schema = FollowedSchema(tables: try connection.tables(), views: try connection.views(), aggregates: try connection.aggregates())
+        schema = SubscriptionSchema(tables: try connection.tables(), views: try connection.views(), aggregates: try connection.aggregates())
     }
 
     /// Plans a query. Falls back to full runs if SQLite rejects the rewritten statements.

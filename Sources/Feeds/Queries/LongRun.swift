@@ -16,7 +16,7 @@ public struct LongRun: Sendable {
     /// The schema version for which `sql` was written.
     let schema: Int64
     /// Its reservation in the memory budget of all results.
-    let share: ResultRoom.Share
+    let share: ResultBudget.Share
 
     /// Runs the query, blocking the calling thread.
     ///
@@ -47,7 +47,7 @@ public struct LongRun: Sendable {
 /// The outcome of a `LongRun`.
 public struct LongRunResult: Sendable {
     enum Outcome {
-        case found([FoundRow], ResultRoom.Share)
+        case found([FoundRow], ResultBudget.Share)
         case schemaChanged
         case failed(StoreError)
     }

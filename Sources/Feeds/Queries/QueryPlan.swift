@@ -53,7 +53,7 @@ final class QueryPlan {
     var routed: [Int: RoutedSubscriptions] = [:]
 
     /// - Parameter mutant: see `EvaluationMutant.keepsWholeFilter`.
-    init(_ query: EvaluationConnection.Query, _ schema: FollowedSchema, mutant: EvaluationMutant? = nil) {
+    init(_ query: EvaluationConnection.Query, _ schema: SubscriptionSchema, mutant: EvaluationMutant? = nil) {
         text = query.text
         columns = query.columns
         wholeSQL = query.text
@@ -174,7 +174,7 @@ final class QueryPlan {
 }
 
 /// The tables, views and aggregate functions that planning needs. Reloaded when the schema changes.
-struct FollowedSchema {
+struct SubscriptionSchema {
     var tables: [QueryTable]
     var views: [String: String]
     var aggregates: Set<String>

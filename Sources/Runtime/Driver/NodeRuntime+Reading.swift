@@ -42,7 +42,7 @@ extension NodeRuntime: Telemetry {
 }
 
 extension DatabaseStatistics.Subscription {
-    init(_ load: FollowingLoad.Query) {
+    init(_ load: SubscriptionLoad.Query) {
         self.init(id: load.id.description, sql: load.sql)
         tables = load.tables
         (listeners, rows, cost, backlog, stalled) = (load.listeners, UInt64(load.rows), load.cost, load.backlog, load.stalled)

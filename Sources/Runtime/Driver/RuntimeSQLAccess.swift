@@ -49,7 +49,7 @@ private struct RuntimeSQLAccess: SQLAccess {
             throw .forbidden("the token \(rights.name) may not follow any table", sql: nil)
         }
         try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.keepChangeHistory() }
-        return node.subscriptions.followChanges(after: last, by: bearer, into: sink)
+        return node.subscriptions.subscribeToChanges(after: last, by: bearer, into: sink)
     }
 
     func confirm(

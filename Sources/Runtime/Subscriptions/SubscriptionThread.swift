@@ -10,7 +10,7 @@ final class SubscriptionThread: Sendable {
     private enum Command: Sendable {
         case subscribe(JobID, SubscriptionRequest, any SubscriptionSink, Bearer?)
         case follow(JobID, String, any TableSink, Bearer?)
-        case followChanges(JobID, UInt64?, any ChangeFeedSink, Bearer?)
+        case subscribeToChanges(JobID, UInt64?, any ChangeFeedSink, Bearer?)
         case resume(Subscriptions.ClientNumber)
         case finish(UInt64, LongRunResult, took: Duration)
         case leave(JobID)
@@ -27,7 +27,7 @@ final class SubscriptionThread: Sendable {
         var isStopping = false
         var longQueries: LongQueries?
         /// What the thread has said last, and the question that it has not answered yet.
-        var load = FollowingLoad()
+        var load = SubscriptionLoad()
         var weighing: OneShot<Void>?
         /// What was committed before the snapshot that was opened; with an error when there is none.
         var snapshot: (commits: [CommittedChanges], error: StoreError?)?
@@ -128,9 +128,9 @@ final class SubscriptionThread: Sendable {
                     switch command {
                     case .subscribe(let id, let request, let sink, let bearer):
                         clients[id] = subscriptions.subscribe(request, sink, by: bearer)
-                    case .follow(let id, let table, let sink, let bearer): clients[id] = subscriptions.follow(table, sink, by: bearer)
-                    case .followChanges(let id, let last, let sink, let bearer):
-                        clients[id] = subscriptions.followChanges(after: last, sink, by: bearer)
+                    case .follow(let id, let table, let sink, let bearer): clients[id] = subscriptions.subscribeToTable(table, sink, by: bearer)
+                    case .subscribeToChanges(let id, let last, let sink, let bearer):
+                        clients[id] = subscriptions.subscribeToChanges(after: last, sink, by: bearer)
                     case .resume(let number): subscriptions.resume(number)
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
@@ -211,7 +211,7 @@ final class SubscriptionThread: Sendable {
             usleep(useconds_t(Self.restAfterFailure.nanoseconds / 1_000))
             evaluated = .now
         }
-        return TurnRest.after(evaluating: evaluated - began, telling: .now - evaluated, commits: snapshot.commits.count)
+        return TurnPause.after(evaluating: evaluated - began, notifying: .now - evaluated, commits: snapshot.commits.count)
     }
 
     /// Opens the snapshot on the thread that commits, while ours waits for it.
@@ -246,7 +246,7 @@ final class SubscriptionThread: Sendable {
         switch command {
         case .subscribe(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .follow(_, _, let sink, _): sink.refuse(.unavailable(reason))
-        case .followChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
+        case .subscribeToChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .summarize(let told): told.complete(nil)
         case .weigh(let told): told.complete(())
         case .resume, .finish, .leave: break
@@ -266,8 +266,8 @@ final class SubscriptionThread: Sendable {
     }
 
     /// As above, for all changes. The store has to keep its history.
-    func followChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
-        submit { .followChanges($0, last, sink, bearer) }
+    func subscribeToChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
+        submit { .subscribeToChanges($0, last, sink, bearer) }
     }
 
     /// Nil when the thread has ended.
@@ -278,7 +278,7 @@ final class SubscriptionThread: Sendable {
     }
 
     /// Where the thread is busy for long, what it said the time before.
-    func loads() async -> FollowingLoad {
+    func loads() async -> SubscriptionLoad {
         let (told, isNew) = state.withLock { state in
             let isNew = state.weighing == nil
             let told = state.weighing ?? OneShot<Void>()

@@ -22,7 +22,7 @@ enum CheckHealthProtocol {
     }
 
     /// What the server says of itself.
-    static func result(_ answer: HTTP2Answer) -> CheckResult {
+    static func result(_ answer: HTTP2Response) -> CheckResult {
         guard answer.status == 200 else { return CheckResult(.critical, "HTTP status \(answer.status), which gRPC does not have") }
         guard let code = answer.value(of: "grpc-status") else { return CheckResult(.critical, "the answer is not one of gRPC") }
         guard code == "0" else {

@@ -52,12 +52,12 @@ struct CheckProbe: Sendable {
             }
         case .tcp(let place):
             return await inTime(check, "dial tcp \(place)") { () throws(HTTPClientError) in
-                try await client.connect(to: try await CheckPlace(place).endpoints(nil), patience: check.timeout)
+                try await client.connect(to: try await CheckPlace(place).endpoints(nil), timeout: check.timeout)
                 return CheckResult(.passing, "TCP connect \(place): Success")
             }
         case .ping(let place):
             return await inTime(check, "HTTP/2 ping \(place)") { () throws(HTTPClientError) in
-                try await client.ping(try await CheckPlace(place).endpoints(check.tls), patience: check.timeout)
+                try await client.ping(try await CheckPlace(place).endpoints(check.tls), timeout: check.timeout)
                 return CheckResult(.passing, "HTTP/2 ping \(place): Success")
             }
         case .grpc(let text, let service):
@@ -65,7 +65,7 @@ struct CheckProbe: Sendable {
             return await inTime(check, title) { () throws(HTTPClientError) in
                 let place = try CheckPlace(text)
                 let request = CheckHealthProtocol.request(service, host: place.authority, patience: check.timeout)
-                let answer = try await client.ask(request, of: try await place.endpoints(check.tls), patience: check.timeout)
+                let answer = try await client.ask(request, of: try await place.endpoints(check.tls), timeout: check.timeout)
                 let result = CheckHealthProtocol.result(answer)
                 return CheckResult(result.status, "\(title): \(result.output)")
             }
@@ -100,7 +100,7 @@ struct CheckProbe: Sendable {
         for _ in 0...Limits.redirects {
             let (place, isSecure) = try request.place()
             let endpoints = try await place.endpoints(isSecure ? check.tls ?? CheckTLS() : nil)
-            let answer = try await client.send(request.request, to: endpoints, patience: check.timeout)
+            let answer = try await client.send(request.request, to: endpoints, timeout: check.timeout)
             if check.followsRedirects, let next = try request.following(answer.head) {
                 request = next
                 continue

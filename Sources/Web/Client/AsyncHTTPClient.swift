@@ -37,14 +37,14 @@ public final class AsyncHTTPClient: @unchecked Sendable {
     ///   - connectTimeout: a shorter limit for establishing a new connection.
     public func send(
         _ request: ClientRequest, to endpoint: WebEndpoint, timeout: Duration = .seconds(120), coversBody: Bool = false,
-        patience: Duration? = nil
+        connectTimeout: Duration? = nil
     ) async throws(HTTPClientError) -> AsyncResponse {
         let call = ClientCall(loop: loop)
         let result = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 loop.execute { [self] in
                     let connection =
-                        request.isAlone ? ClientConnection(to: endpoint, on: loop, patience: patience) : take(endpoint, patience)
+                        request.isAlone ? ClientConnection(to: endpoint, on: loop, connectTimeout: connectTimeout) : take(endpoint, connectTimeout)
                     call.start(request, on: connection, timeout: timeout, coversBody: coversBody) { [weak self] connection in
                         self?.keep(connection)
                     } then: {
@@ -65,13 +65,13 @@ public final class AsyncHTTPClient: @unchecked Sendable {
         }
     }
 
-    private func take(_ endpoint: WebEndpoint, _ patience: Duration?) -> ClientConnection {
+    private func take(_ endpoint: WebEndpoint, _ connectTimeout: Duration?) -> ClientConnection {
         while let connection = idle[endpoint]?.last {
             forget(connection)
             if connection.isUsable { return connection }
             connection.close()
         }
-        return ClientConnection(to: endpoint, on: loop, patience: patience)
+        return ClientConnection(to: endpoint, on: loop, connectTimeout: connectTimeout)
     }
 
     /// Also removes the endpoint's entry if this was its last connection.
@@ -148,7 +148,7 @@ public final class AsyncResponse: Sendable {
 
 /// Buffers bytes that were received but not yet returned as lines.
 private final class Lines: Sendable {
-    let cutter = Monitor(LineCutter())
+    let cutter = Monitor(LineSplitter())
 
     func next(limit: Int) throws(HTTPClientError) -> [UInt8]? {
         try cutter.withLock { cutter -> Result<[UInt8]?, HTTPClientError> in

@@ -7,7 +7,7 @@ final class BlockingStream {
     private let descriptor: CInt
     private let secure: SecureStream?
     /// The poll timeout in milliseconds. A TLS socket is non-blocking, because one operation may need several system calls.
-    private let patience: CInt
+    private let pollTimeout: CInt
 
     /// - Parameters:
     ///   - timeout: the limit for each wait. Nil means no limit.
@@ -19,22 +19,22 @@ final class BlockingStream {
             throw error.code == ETIMEDOUT && connecting == nil ? .timedOut : .unreachable(reason: error.reason)
         }
         if connecting != nil { Sockets.setTimeout(descriptor, timeout) }
-        patience = timeout.map { CInt(clamping: max(1, $0.nanoseconds / 1_000_000)) } ?? -1
+        pollTimeout = timeout.map { CInt(clamping: max(1, $0.nanoseconds / 1_000_000)) } ?? -1
         do throws(TLSFault) {
             secure = try endpoint.secure(descriptor)
         } catch {
             close(descriptor)
             throw .refused(reason: error.description)
         }
-        if let secure { try greet(secure) }
+        if let secure { try handshake(secure) }
     }
 
     deinit { close(descriptor) }
 
-    private func greet(_ secure: SecureStream) throws(HTTPClientError) {
+    private func handshake(_ secure: SecureStream) throws(HTTPClientError) {
         Sockets.neverWait(descriptor)
         while true {
-            switch secure.greet() {
+            switch secure.handshake() {
             case .done: return
             case .wantsRead: try wait(for: POLLIN)
             case .wantsWrite: try wait(for: POLLOUT)
@@ -45,7 +45,7 @@ final class BlockingStream {
 
     private func wait(for event: CInt) throws(HTTPClientError) {
         var wanted = pollfd(fd: descriptor, events: Int16(event), revents: 0)
-        if poll(&wanted, 1, patience) == 0 { throw .timedOut }
+        if poll(&wanted, 1, pollTimeout) == 0 { throw .timedOut }
     }
 
     /// Sends all bytes, or as many as the server accepts. A server that rejects a request early stops reading, but its response is still

@@ -20,8 +20,8 @@ final class ClientConnection: @unchecked Sendable {
 
     let endpoint: WebEndpoint
     private let loop: EventLoop
-    private let language: String
-    private let patience: Duration?
+    private let alpn: String
+    private let connectTimeout: Duration?
     private var deadline: Deadline?
     private var descriptor: CInt = -1
     private var watch: Watch?
@@ -35,11 +35,11 @@ final class ClientConnection: @unchecked Sendable {
     /// - Parameters:
     ///   - alpn: the application protocol to negotiate over TLS.
     ///   - connectTimeout: nil uses the system's limit.
-    init(to endpoint: WebEndpoint, on loop: EventLoop, speaking language: String = "http/1.1", patience: Duration? = nil) {
+    init(to endpoint: WebEndpoint, on loop: EventLoop, speaking alpn: String = "http/1.1", connectTimeout: Duration? = nil) {
         self.endpoint = endpoint
         self.loop = loop
-        self.language = language
-        self.patience = patience
+        self.alpn = alpn
+        self.connectTimeout = connectTimeout
     }
 
     /// False if the server has closed the connection or sent unsolicited data.
@@ -93,9 +93,9 @@ final class ClientConnection: @unchecked Sendable {
     }
 
     private func connect() throws(SystemError) {
-        if let patience, deadline == nil {
-            deadline = loop.schedule(after: patience) { [weak self] in
-                self?.end(.failed(.unreachable(reason: "the connection attempt timed out after \(patience)")))
+        if let connectTimeout, deadline == nil {
+            deadline = loop.schedule(after: connectTimeout) { [weak self] in
+                self?.end(.failed(.unreachable(reason: "the connection attempt timed out after \(connectTimeout)")))
             }
         }
         do throws(SystemError) { descriptor = try endpoint.startConnecting() } catch {
@@ -119,7 +119,7 @@ final class ClientConnection: @unchecked Sendable {
 
     private func ready(_ readiness: Readiness) {
         if !isConnected {
-            greet()
+            handshake()
             guard isConnected else { return }
             receive?(.connected)
             // The loop reports any other readiness again.
@@ -132,15 +132,15 @@ final class ClientConnection: @unchecked Sendable {
     }
 
     /// Checks the result of connecting and advances the TLS handshake.
-    private func greet() {
+    private func handshake() {
         if secure == nil {
             endWaiting()
             if let error = Sockets.connectionError(of: descriptor) { return end(.failed(.unreachable(reason: error.reason))) }
-            do throws(TLSFault) { secure = try endpoint.secure(descriptor, speaking: language) } catch {
+            do throws(TLSFault) { secure = try endpoint.secure(descriptor, speaking: alpn) } catch {
                 return end(.failed(.refused(reason: error.description)))
             }
         }
-        switch secure?.greet() ?? .done {
+        switch secure?.handshake() ?? .done {
         case .done: isConnected = true
         case .wantsRead: watch?.interest = [.readable, .hungUp]
         case .wantsWrite: watch?.interest = [.writable, .hungUp]

@@ -6,7 +6,7 @@ public struct HTTPClient: Sendable {
     /// The limit for connecting and for each wait for data. Nil means no limit.
     public var timeout: Duration?
     /// A separate limit for connecting, after which the server counts as `unreachable`. Nil uses `timeout`.
-    public var patience: Duration?
+    public var connectTimeout: Duration?
 
     public init(_ endpoint: WebEndpoint, timeout: Duration? = .seconds(120)) {
         self.endpoint = endpoint
@@ -20,7 +20,7 @@ public struct HTTPClient: Sendable {
         var request = request
         request.isAlone = true
         let bytes = try request.encoded(for: endpoint)
-        let response = BlockingResponse(try BlockingStream(to: endpoint, timeout: timeout, connecting: patience), method: request.method)
+        let response = BlockingResponse(try BlockingStream(to: endpoint, timeout: timeout, connecting: connectTimeout), method: request.method)
         try response.begin(bytes)
         return response
     }
@@ -32,7 +32,7 @@ public final class BlockingResponse {
 
     private let stream: BlockingStream
     private var parser: ResponseParser
-    private var lines = LineCutter()
+    private var lines = LineSplitter()
     public private(set) var head = ClientResponseHead(status: 0, fields: [])
 
     fileprivate init(_ stream: BlockingStream, method: String) {

@@ -21,10 +21,10 @@ public struct ProbeClient: Sendable {
     /// Connects without sending anything.
     ///
     /// - Parameter timeout: for all addresses together.
-    public func connect(to endpoints: [WebEndpoint], patience: Duration) async throws(HTTPClientError) {
-        try await first(of: endpoints, patience) { (endpoint, patience) throws(HTTPClientError) in
-            let conversation = Conversation<Void>(loop: loop)
-            try await conversation.hold(ClientConnection(to: endpoint, on: loop, patience: patience)) { _, event in
+    public func connect(to endpoints: [WebEndpoint], timeout: Duration) async throws(HTTPClientError) {
+        try await first(of: endpoints, timeout) { (endpoint, timeout) throws(HTTPClientError) in
+            let session = ProbeSession<Void>(loop: loop)
+            try await session.hold(ClientConnection(to: endpoint, on: loop, connectTimeout: timeout)) { _, event in
                 if case .failed(let error) = event { .failure(error) } else { .success(()) }
             }
         }
@@ -34,13 +34,13 @@ public struct ProbeClient: Sendable {
     ///
     /// - Parameter timeout: for the whole probe, including the response body.
     public func send(
-        _ request: ClientRequest, to endpoints: [WebEndpoint], patience: Duration
+        _ request: ClientRequest, to endpoints: [WebEndpoint], timeout: Duration
     ) async throws(HTTPClientError) -> AsyncResponse {
         var request = request
         request.isAlone = true
-        let deadline = Instant.now + patience
-        return try await first(of: endpoints, patience) { [request] (endpoint, patience) throws(HTTPClientError) in
-            try await client.send(request, to: endpoint, timeout: deadline - .now, coversBody: true, patience: patience)
+        let deadline = Instant.now + timeout
+        return try await first(of: endpoints, timeout) { [request] (endpoint, timeout) throws(HTTPClientError) in
+            try await client.send(request, to: endpoint, timeout: deadline - .now, coversBody: true, connectTimeout: timeout)
         }
     }
 
@@ -48,27 +48,27 @@ public struct ProbeClient: Sendable {
     ///
     /// - Parameter timeout: for connecting, across all addresses.
     public func ask(
-        _ request: ClientRequest, of endpoints: [WebEndpoint], patience: Duration
-    ) async throws(HTTPClientError) -> HTTP2Answer {
+        _ request: ClientRequest, of endpoints: [WebEndpoint], timeout: Duration
+    ) async throws(HTTPClientError) -> HTTP2Response {
         do throws(HTTPClientError) { try request.check() } catch { throw error }
-        return try await converse(.request(request), endpoints, patience)
+        return try await converse(.request(request), endpoints, timeout)
     }
 
     /// Sends an HTTP/2 ping and returns when it is acknowledged.
     ///
     /// - Parameter timeout: for connecting, across all addresses.
-    public func ping(_ endpoints: [WebEndpoint], patience: Duration) async throws(HTTPClientError) {
-        _ = try await converse(.ping, endpoints, patience)
+    public func ping(_ endpoints: [WebEndpoint], timeout: Duration) async throws(HTTPClientError) {
+        _ = try await converse(.ping, endpoints, timeout)
     }
 
     private func converse(
-        _ content: HTTP2Question.Content, _ endpoints: [WebEndpoint], _ patience: Duration
-    ) async throws(HTTPClientError) -> HTTP2Answer {
-        try await first(of: endpoints, patience) { (endpoint, patience) throws(HTTPClientError) in
-            let question = HTTP2Question(content, to: endpoint)
-            let conversation = Conversation<HTTP2Answer>(loop: loop)
-            let connection = ClientConnection(to: endpoint, on: loop, speaking: "h2", patience: patience)
-            return try await conversation.hold(connection) { connection, event in
+        _ content: HTTP2ClientCall.Content, _ endpoints: [WebEndpoint], _ timeout: Duration
+    ) async throws(HTTPClientError) -> HTTP2Response {
+        try await first(of: endpoints, timeout) { (endpoint, timeout) throws(HTTPClientError) in
+            let question = HTTP2ClientCall(content, to: endpoint)
+            let session = ProbeSession<HTTP2Response>(loop: loop)
+            let connection = ClientConnection(to: endpoint, on: loop, speaking: "h2", connectTimeout: timeout)
+            return try await session.hold(connection) { connection, event in
                 question.receive(event) { connection.send($0) }
             }
         }
@@ -77,10 +77,10 @@ public struct ProbeClient: Sendable {
     /// Tries each endpoint until one accepts the connection. If none does, throws the first error, because the resolver sorts the best
     /// address first.
     private func first<Answer>(
-        of endpoints: [WebEndpoint], _ patience: Duration,
+        of endpoints: [WebEndpoint], _ timeout: Duration,
         _ attempt: (WebEndpoint, Duration) async throws(HTTPClientError) -> Answer
     ) async throws(HTTPClientError) -> Answer {
-        let deadline = Instant.now + patience
+        let deadline = Instant.now + timeout
         var failure: HTTPClientError?
         for (number, endpoint) in endpoints.enumerated() {
             do throws(HTTPClientError) {
@@ -97,7 +97,7 @@ public struct ProbeClient: Sendable {
 /// Drives one probe on a dedicated connection until it has a result.
 ///
 /// Unchecked because the compiler does not know that only the loop's thread uses it.
-private final class Conversation<Answer: Sendable>: @unchecked Sendable {
+private final class ProbeSession<Answer: Sendable>: @unchecked Sendable {
     private let loop: EventLoop
     private var connection: ClientConnection?
     private var isOver = false

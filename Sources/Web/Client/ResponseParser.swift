@@ -139,7 +139,7 @@ struct ResponseParser {
 }
 
 /// Splits a body into lines as it arrives.
-struct LineCutter {
+struct LineSplitter {
     private(set) var bytes: [UInt8] = []
     private var start = 0
     private var searched = 0
@@ -169,7 +169,7 @@ struct LineCutter {
 
     /// The bytes after the last line feed, or nil if there are none.
     mutating func rest() -> [UInt8]? {
-        defer { self = LineCutter() }
+        defer { self = LineSplitter() }
         return start < bytes.count ? Array(bytes[start...]) : nil
     }
 

@@ -51,10 +51,10 @@ public enum WebEndpoint: Hashable, Sendable, CustomStringConvertible {
     /// Creates the TLS session for a connected non-blocking socket. Nil without TLS.
     ///
     /// - Parameter alpn: the application protocol to negotiate.
-    func secure(_ descriptor: CInt, speaking language: String = "http/1.1") throws(TLSFault) -> SecureStream? {
+    func secure(_ descriptor: CInt, speaking alpn: String = "http/1.1") throws(TLSFault) -> SecureStream? {
         guard case .secure(_, let trust) = self else { return nil }
         let role = SecureStream.Role.client(
-            of: trust.name, isVerified: trust.isVerified, speaks: language, takesOldServers: trust.takesOldServers)
+            of: trust.name, isVerified: trust.isVerified, speaks: alpn, takesOldServers: trust.takesOldServers)
         return try SecureStream(trust.credentials, on: descriptor, as: role)
     }
 

@@ -1,5 +1,5 @@
 /// Calls to run after the connection's lock is released, because handler code may call back into the connection.
-struct Notices {
+struct DeferredCalls {
     var isEmpty: Bool { calls.isEmpty && dropped == nil }
     private var calls: [@Sendable () -> Void] = []
     /// Held only so that it is released outside the lock.
@@ -18,11 +18,11 @@ struct Notices {
 /// A session's pending output: bytes for the client and calls to handlers.
 final class Outbox {
     @exclusivity(unchecked) var output = OutputQueue()
-    @exclusivity(unchecked) var notices = Notices()
+    @exclusivity(unchecked) var deferred = DeferredCalls()
     /// The source of the `date` header. Nil omits it.
-    let date: AnswerDate?
+    let date: DateHeader?
 
-    init(date: AnswerDate?) { self.date = date }
+    init(date: DateHeader?) { self.date = date }
 }
 
 /// The server's protocol state for an HTTP/1.1 or HTTP/2 connection. It consumes and produces bytes, and has no I/O or clock.
@@ -30,7 +30,7 @@ final class Outbox {
 /// All calls run under the connection's lock. Numbers identify exchanges, and calls for a finished exchange are ignored.
 protocol WebSession: AnyObject {
     /// How to end the connection once the output is sent. Nil while it stays open.
-    var ending: Ending? { get }
+    var ending: CloseMode? { get }
     /// False while more input could not be used. The caller must still detect a disconnect.
     var wantsRead: Bool { get }
     /// True if `next` should be called again even without new input.
@@ -67,7 +67,7 @@ protocol WebSession: AnyObject {
     func close()
 }
 
-enum Ending: Hashable, Sendable {
+enum CloseMode: Hashable, Sendable {
     /// Close at once. The client has finished sending.
     case close
     /// The client may still be sending. Its input must be drained for a while, or it would not see the response.

@@ -40,7 +40,7 @@ final class HTTP1Session: WebSession {
     /// The number of the latest request's exchange.
     @exclusivity(unchecked) var number: Int32 = 0
     var framing = ResponseEncoder.Framing.none
-    var pulse = Pulse()
+    var keepAliveTimer = KeepAliveTimer()
     @exclusivity(unchecked) var isHeadOnly = false
     /// The body bytes that are counted in the budget.
     @exclusivity(unchecked) var heldBytes = 0
@@ -61,8 +61,8 @@ final class HTTP1Session: WebSession {
     @exclusivity(unchecked) var headAge = Duration.zero
 
     /// How to end the connection after the current response. Nil keeps it open.
-    @exclusivity(unchecked) var plannedEnding: Ending?
-    var ending: Ending? { if case .ended = phase { plannedEnding } else { nil } }
+    @exclusivity(unchecked) var plannedEnding: CloseMode?
+    var ending: CloseMode? { if case .ended = phase { plannedEnding } else { nil } }
 
     /// - Parameter wake: called on any thread when `next` should be called again.
     init(outbox: Outbox, limits: WebLimits, handler: any WebHandler, budget: BodyBudget, wake: @escaping @Sendable () -> Void) {

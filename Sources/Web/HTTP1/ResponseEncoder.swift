@@ -10,7 +10,7 @@ enum ResponseEncoder {
     }
 
     static func append(
-        _ head: ResponseHead, _ framing: Framing, version: RequestHead.Version, isPersistent: Bool, date: AnswerDate?,
+        _ head: ResponseHead, _ framing: Framing, version: RequestHead.Version, isPersistent: Bool, date: DateHeader?,
         to output: inout OutputQueue
     ) {
         appendStatusLine(head.status, to: &output)

@@ -25,7 +25,7 @@ enum HTTP2Callbacks {
     /// Submits the response headers.
     ///
     /// - Parameter hasBody: libnghttp2 then asks the session for body bytes.
-    static func submit(_ head: ResponseHead, length: Int?, hasBody: Bool, date: AnswerDate?, on id: Int32, of session: OpaquePointer) {
+    static func submit(_ head: ResponseHead, length: Int?, hasBody: Bool, date: DateHeader?, on id: Int32, of session: OpaquePointer) {
         HTTP2Fields.with(head, length: length, date: date) { fields in
             var provider = nghttp2_data_provider()
             provider.read_callback = { session, id, buffer, capacity, flags, _, owner in

@@ -8,7 +8,7 @@ enum HTTP2Fields {
     /// - Parameters:
     ///   - length: the body's length. Nil omits `content-length`.
     ///   - date: nil omits the `date` header.
-    static func with(_ head: ResponseHead, length: Int?, date: AnswerDate?, _ body: (UnsafeBufferPointer<nghttp2_nv>) -> Void) {
+    static func with(_ head: ResponseHead, length: Int?, date: DateHeader?, _ body: (UnsafeBufferPointer<nghttp2_nv>) -> Void) {
         var text: [UInt8] = []
         for field in head.fields {
             text.append(contentsOf: field.name.utf8)
@@ -16,7 +16,7 @@ enum HTTP2Fields {
             for byte in field.value.utf8 { text.append(Octets.isValue(byte) ? byte : 0x20) }
         }
         text.withUnsafeMutableBufferPointer { text in
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: AnswerDate.length + digits) { digits in
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: DateHeader.length + digits) { digits in
                 withUnsafeTemporaryAllocation(of: nghttp2_nv.self, capacity: head.fields.count + 4) { list in
                     var free = digits.count
                     var count = 0
@@ -35,7 +35,7 @@ enum HTTP2Fields {
                     if let date {
                         // The date goes first in the buffer; the digits are written from its end.
                         date.withText { UnsafeMutableRawBufferPointer(digits).copyMemory(from: $0) }
-                        list[count] = field("date", digits.baseAddress, AnswerDate.length, NGHTTP2_NV_FLAG_NO_COPY_NAME)
+                        list[count] = field("date", digits.baseAddress, DateHeader.length, NGHTTP2_NV_FLAG_NO_COPY_NAME)
                         count += 1
                     }
                     var position = text.baseAddress

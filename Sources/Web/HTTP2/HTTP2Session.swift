@@ -21,7 +21,7 @@ final class HTTP2Session: WebSession {
     private var waitingForRoom: Set<Int32> = []
     private var idle = Duration.zero
 
-    private(set) var ending: Ending?
+    private(set) var ending: CloseMode?
     let hasMore = false
 
     init(outbox: Outbox, limits: WebLimits, handler: any WebHandler, budget: BodyBudget, wake: @escaping @Sendable () -> Void) {
@@ -102,7 +102,7 @@ final class HTTP2Session: WebSession {
     }
 
     private func giveSign(_ stream: HTTP2Stream, _ elapsed: Duration) {
-        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.pulse.pass(elapsed, atMost: limits.silence) else {
+        guard case .streaming = stream.phase, !stream.isHeadOnly, let sign = stream.keepAliveTimer.pass(elapsed, atMost: limits.silence) else {
             return
         }
         stream.response.append(sign)
@@ -206,7 +206,7 @@ final class HTTP2Session: WebSession {
             stream.stalled = .zero
             if stream.response.count <= limits.queuedBytes / 2, let wanted = stream.wanted {
                 stream.wanted = nil
-                outbox.notices.call { wanted(.wanted) }
+                outbox.deferred.call { wanted(.wanted) }
             }
         }
         if case .answered = stream.phase, stream.response.isEmpty { return (count, true) }
@@ -267,12 +267,12 @@ final class HTTP2Session: WebSession {
         guard let session, let stream = streams[number], case .answering = stream.phase else { return }
         HTTP2Callbacks.submit(head, length: nil, hasBody: !stream.isHeadOnly, date: outbox.date, on: number, of: session)
         giveBack(stream)
-        stream.pulse = Pulse(head.signOfLife)
+        stream.keepAliveTimer = KeepAliveTimer(head.keepAlive)
         stream.phase = .streaming
         guard stream.isHeadOnly else { return }
         // A HEAD request wants no body, so the handler is stopped as if the client had disconnected.
         lost.insert(number)
-        if let gone = stream.gone { outbox.notices.call(gone) }
+        if let gone = stream.gone { outbox.deferred.call(gone) }
         stream.gone = nil
         complete(stream)
     }
@@ -280,7 +280,7 @@ final class HTTP2Session: WebSession {
     func write(_ number: Int32, _ bytes: [UInt8]) -> Bool {
         guard let stream = streams[number], case .streaming = stream.phase else { return false }
         stream.response.append(bytes)
-        stream.pulse.spoke()
+        stream.keepAliveTimer.spoke()
         resume(stream)
         return true
     }
@@ -314,7 +314,7 @@ final class HTTP2Session: WebSession {
 
     func setGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) -> Bool {
         guard let stream = streams[number], stream.isOpen else { return !lost.contains(number) }
-        outbox.notices.drop(stream.gone)
+        outbox.deferred.drop(stream.gone)
         stream.gone = body
         return true
     }
@@ -338,7 +338,7 @@ final class HTTP2Session: WebSession {
         giveBack(stream)
         stream.phase = .answered
         stream.quiet = .zero
-        outbox.notices.drop(stream.gone)
+        outbox.deferred.drop(stream.gone)
         stream.gone = nil
     }
 
@@ -346,9 +346,9 @@ final class HTTP2Session: WebSession {
     private func forget(_ stream: HTTP2Stream) {
         if stream.isOpen {
             lost.insert(stream.id)
-            if let gone = stream.gone { outbox.notices.call(gone) }
+            if let gone = stream.gone { outbox.deferred.call(gone) }
         }
-        if let wanted = stream.wanted { outbox.notices.call { wanted(.gone) } }
+        if let wanted = stream.wanted { outbox.deferred.call { wanted(.gone) } }
         (stream.gone, stream.wanted) = (nil, nil)
         giveBack(stream)
         stream.phase = .answered

@@ -25,7 +25,7 @@ final class HTTP2Stream {
 
     var response = OutputQueue()
     var isHeadOnly = false
-    var pulse = Pulse()
+    var keepAliveTimer = KeepAliveTimer()
     /// libnghttp2 asked for body bytes when there were none.
     var isDeferred = false
     var gone: (@Sendable () -> Void)?

@@ -17,7 +17,7 @@ extension Exchange {
 
 private final class RelayCarrier: ExchangeCarrier {
     /// The handler's disconnect callback, which runs at most once.
-    final class Farewell: Sendable {
+    final class DisconnectCallback: Sendable {
         private struct Body { let run: @Sendable () -> Void }
 
         private let body: Mutex<Body?>
@@ -30,7 +30,7 @@ private final class RelayCarrier: ExchangeCarrier {
     struct State {
         var isRevoked = false
         /// Weak, because it retains the handler, which retains this carrier. The connection owns it and drops it with the response.
-        weak var farewell: Farewell?
+        weak var onDisconnect: DisconnectCallback?
         var forget: (@Sendable () -> Void)?
     }
 
@@ -40,21 +40,21 @@ private final class RelayCarrier: ExchangeCarrier {
     init(_ exchange: Exchange) { self.exchange = exchange }
 
     func revoke() {
-        let farewell = state.withLock { state in
+        let onDisconnect = state.withLock { state in
             state.isRevoked = true
-            return state.farewell
+            return state.onDisconnect
         }
         exchange.abort()
-        farewell?.run()
+        onDisconnect?.run()
     }
 
     func onGone(_ number: Int32, _ body: @escaping @Sendable () -> Void) {
-        let farewell = Farewell(body)
+        let onDisconnect = DisconnectCallback(body)
         let isRevoked = state.withLock { state in
-            state.farewell = farewell
+            state.onDisconnect = onDisconnect
             return state.isRevoked
         }
-        if isRevoked { farewell.run() } else { exchange.onGone { farewell.run() } }
+        if isRevoked { onDisconnect.run() } else { exchange.onGone { onDisconnect.run() } }
     }
 
     func release(_ number: Int32) { state.withLock { $0.forget.take() }?() }
@@ -62,7 +62,7 @@ private final class RelayCarrier: ExchangeCarrier {
     func respond(_ number: Int32, _ response: Response) { exchange.respond(response) }
 
     func begin(_ number: Int32, _ head: ResponseHead) {
-        exchange.begin(status: head.status, contentType: head.contentType, fields: head.fields, signOfLife: head.signOfLife)
+        exchange.begin(status: head.status, contentType: head.contentType, fields: head.fields, keepAlive: head.keepAlive)
     }
 
     func write(_ number: Int32, _ bytes: [UInt8], whenWanted: @escaping @Sendable (WriteOutcome) -> Void) -> WriteOutcome? {

@@ -46,8 +46,8 @@ public final class Exchange: Sendable {
     /// Starts a streamed response. Call it once. The headers go out with the first chunk; an empty chunk sends them alone.
     ///
     /// - Parameter keepAlive: sent whenever the stream has been idle for `WebLimits.silence`.
-    public func begin(status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], signOfLife: SignOfLife? = nil) {
-        carrier.begin(number, ResponseHead(status: status, contentType: contentType, fields: fields, signOfLife: signOfLife))
+    public func begin(status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], keepAlive: KeepAlive? = nil) {
+        carrier.begin(number, ResponseHead(status: status, contentType: contentType, fields: fields, keepAlive: keepAlive))
     }
 
     /// Queues the next chunk, of any size, and reports when the following one may be written. Calls must not overlap.

@@ -18,14 +18,14 @@ public struct ResponseHead: Sendable {
     public var contentType: StaticString?
     public var fields: [HeaderField]
     /// Set for a stream that may be idle for a long time.
-    public var signOfLife: SignOfLife?
+    public var keepAlive: KeepAlive?
 
-    public init(status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], signOfLife: SignOfLife? = nil) {
+    public init(status: Int, contentType: StaticString? = nil, fields: [HeaderField] = [], keepAlive: KeepAlive? = nil) {
         precondition((200...999).contains(status), "a response needs a final status")
         self.status = status
         self.contentType = contentType
         self.fields = fields
-        self.signOfLife = signOfLife
+        self.keepAlive = keepAlive
     }
 }
 

@@ -23,7 +23,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         /// The TLS handshake is in progress, and has taken this long.
         case greeting(WebConnection, Duration)
         case open(WebConnection)
-        /// The response is sent, and further input is discarded (see `ConnectionEnd.linger`). `left` is the number of unacknowledged bytes,
+        /// The response is sent, and further input is discarded (see `CloseMode.linger`). `left` is the number of unacknowledged bytes,
         /// unchanged for the given time.
         case lingering(Duration, left: Int)
         case closed
@@ -112,7 +112,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
             let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
             // The loop will still see the end of the stream or the error.
             guard count > 0 else { return false }
-            if connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count])) == WebConnection.Wishes() { return true }
+            if connection.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count])) == WebConnection.ConnectionDemand() { return true }
             isOffered = false
             wake()
             return false
@@ -227,7 +227,7 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
 
     private func ready(_ readiness: Readiness) {
         (rest, hasSpoken) = (.zero, true)
-        if case .greeting(let connection, _) = state { return greet(connection) }
+        if case .greeting(let connection, _) = state { return handshake(connection) }
         guard let interest = watch?.interest else { return }
         if readiness.contains(.writable), interest.contains(.writable), case .open(let connection) = state {
             apply(connection.resume(isWritable: true))
@@ -252,9 +252,9 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
         }
     }
 
-    private func apply(_ wishes: WebConnection.Wishes) {
+    private func apply(_ demand: WebConnection.ConnectionDemand) {
         guard let watch else { return }
-        switch wishes.ending {
+        switch demand.ending {
         case .close: return close()
         case .reset: return close(isReset: true)
         case .linger:
@@ -265,8 +265,8 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
             linger()
         case nil:
             var interest = Readiness.hungUp
-            if wishes.wantsRead { interest.insert(.readable) }
-            if wishes.wantsWrite { interest.insert(.writable) }
+            if demand.wantsRead { interest.insert(.readable) }
+            if demand.wantsWrite { interest.insert(.writable) }
             watch.interest = interest
         }
     }
@@ -280,10 +280,10 @@ final class SocketConnection: ByteTransport, Lendable, @unchecked Sendable {
     // MARK: TLS
 
     /// No TLS session is allocated until the client sends something.
-    private func greet(_ connection: WebConnection) {
+    private func handshake(_ connection: WebConnection) {
         guard let identity, let secure = secure ?? begin(identity) else { return }
         self.secure = secure
-        switch secure.greet() {
+        switch secure.handshake() {
         case .done:
             state = .open(connection)
             watch?.interest = [.readable, .hungUp]

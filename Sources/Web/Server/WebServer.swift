@@ -30,7 +30,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     private let ended = OneShot<Void>()
 
     // Only the loop's thread uses the following.
-    private var place = ""
+    private var address = ""
     let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: WebServer.readBytes, alignment: 16)
     private var acceptor: Acceptor?
     /// Whether connections can arrive over loopback.
@@ -105,18 +105,18 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     /// - Parameters:
     ///   - listener: non-blocking. The server closes it.
     ///   - place: the socket's name in log messages.
-    public func serve(_ listener: CInt, at place: String) { serve(listener, at: place, .others) }
+    public func serve(_ listener: CInt, at address: String) { serve(listener, at: address, .others) }
 
-    private func serve(_ listener: CInt, at place: String, _ reach: Reach) {
+    private func serve(_ listener: CInt, at address: String, _ reach: Reach) {
         loop.execute { [self] in
-            self.place = place
+            self.address = address
             self.reach = reach
             do throws(SystemError) {
                 acceptor = try Acceptor(listener, on: loop, connected: { [self] in connected($0) }, troubled: { [self] in troubled($0) })
                 acceptor?.makeRoom = { [self] in makeRoomAnywhere() }
                 Self.serving.withLock { $0.append(self) }
             } catch {
-                logger.error("cannot accept connections", metadata: ["address": place, "reason": error.reason])
+                logger.error("cannot accept connections", metadata: ["address": address, "reason": error.reason])
                 Glibc.close(listener)
             }
         }
@@ -217,7 +217,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
     }
 
     func refused(reason: String) {
-        logger.debug("TLS handshake with a client failed", metadata: ["address": place, "reason": reason])
+        logger.debug("TLS handshake with a client failed", metadata: ["address": address, "reason": reason])
     }
 
     private func troubled(_ error: SystemError) {
@@ -226,14 +226,14 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         lastTrouble = now
         logger.warning(
             "out of file descriptors; connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
-            metadata: ["address": place, "reason": error.reason])
+            metadata: ["address": address, "reason": error.reason])
     }
 
     private func crowded(_ most: Int) {
         let now = Instant.now
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now
-        logger.warning("this port allows \(most) connections; closing old ones to accept new ones", metadata: ["address": place])
+        logger.warning("this port allows \(most) connections; closing old ones to accept new ones", metadata: ["address": address])
     }
 
     /// One timer serves all connections, so a request needs no timer operation.

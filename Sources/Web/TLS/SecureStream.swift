@@ -26,7 +26,7 @@ final class SecureStream: @unchecked Sendable {
         case client(of: String, isVerified: Bool = true, speaks: String = "http/1.1", takesOldServers: Bool = false)
     }
 
-    enum Greeting: Hashable {
+    enum HandshakeResult: Hashable {
         case done
         /// Call again when the socket is readable or writable.
         case wantsRead, wantsWrite
@@ -96,8 +96,8 @@ final class SecureStream: @unchecked Sendable {
             try offer(["h2", "http/1.1"])
             guard clients != .anybody else { break }
             gnutls_certificate_server_set_request(session, clients == .demanded ? GNUTLS_CERT_REQUIRE : GNUTLS_CERT_REQUEST)
-        case .client(let name, _, let language, _):
-            try offer([language])
+        case .client(let name, _, let alpn, _):
+            try offer([alpn])
             // SNI carries names only, not IP addresses.
             if Address("\(name):0") == nil, !name.contains(":") {
                 try check("gnutls_server_name_set", gnutls_server_name_set(session, GNUTLS_NAME_DNS, name, name.utf8.count))
@@ -122,7 +122,7 @@ final class SecureStream: @unchecked Sendable {
     }
 
     /// Advances the TLS handshake. Call it until it returns `done` or `failed`.
-    func greet() -> Greeting {
+    func handshake() -> HandshakeResult {
         lock.withLock { _ in
             for _ in 0..<Self.warnings {
                 let result = gnutls_handshake(session)
@@ -189,7 +189,7 @@ final class SecureStream: @unchecked Sendable {
     private func isFull(_ result: Int) -> Bool { result == Int(GNUTLS_E_AGAIN) || result == Int(GNUTLS_E_INTERRUPTED) }
 
     /// Verifies the client's certificate, if it sent one: it must be signed by the CA, valid and issued for clients.
-    private func look() -> Greeting {
+    private func look() -> HandshakeResult {
         var (count, status) = (UInt32(0), UInt32(0))
         guard let shown = gnutls_certificate_get_peers(session, &count), count > 0 else { return .done }
         // The local CLI presents the server's own certificate, whatever its key usage.

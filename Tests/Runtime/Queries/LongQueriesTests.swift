@@ -35,7 +35,7 @@ import Testing
                 LongRun(
                     number: number, timeLimit: limit, sql: Self.endless, parameters: [],
                     layout: RowLayout(visible: 1, partition: 0, others: 0), schema: schema,
-                    share: ResultRoom.Share(ResultRoom(limit: 1 << 20), own: 0)))
+                    share: ResultBudget.Share(ResultBudget(limit: 1 << 20), own: 0)))
         }
         // As many as run at the same time.
         for number in 0..<3 as Range<UInt64> { begin(number, .seconds(3_600)) }

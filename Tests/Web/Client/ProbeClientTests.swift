@@ -25,12 +25,12 @@ import Testing
         try await withServer { address in
             try await withRefusals(address) { others in
                 let endpoints = others + [.plain(address)]
-                try await client.connect(to: endpoints, patience: .seconds(60))
-                let answer = try await client.send(ClientRequest("GET", "/a"), to: endpoints, patience: .seconds(60))
+                try await client.connect(to: endpoints, timeout: .seconds(60))
+                let answer = try await client.send(ClientRequest("GET", "/a"), to: endpoints, timeout: .seconds(60))
                 #expect(try await answer.collect() == Array("GET /a ".utf8))
-                try await client.ping(endpoints, patience: .seconds(60))
+                try await client.ping(endpoints, timeout: .seconds(60))
                 await #expect(throws: HTTPClientError.unreachable(reason: "Connection refused")) {
-                    try await client.connect(to: others, patience: .seconds(60))
+                    try await client.connect(to: others, timeout: .seconds(60))
                 }
             }
         }
@@ -47,8 +47,8 @@ import Testing
             var waiting: [CInt] = []
             defer { for descriptor in waiting { close(descriptor) } }
             for _ in 0..<4 { waiting.append(try Sockets.startConnecting(to: other)) }
-            try await client.connect(to: [.plain(other), .plain(address)], patience: .seconds(3))
-            await #expect { try await client.connect(to: [.plain(other)], patience: .milliseconds(50)) } throws: {
+            try await client.connect(to: [.plain(other), .plain(address)], timeout: .seconds(3))
+            await #expect { try await client.connect(to: [.plain(other)], timeout: .milliseconds(50)) } throws: {
                 "\($0)".contains("nobody accepted the connection")
             }
         }
@@ -61,12 +61,12 @@ import Testing
         handler.bodyLimit = 1_000_000
         try await withServer(handler, identity: isSecure ? try certificates.identity() : nil) { address in
             let endpoint: WebEndpoint = isSecure ? .secure(address, try certificates.trust()) : .plain(address)
-            try await client.ping([endpoint], patience: .seconds(60))
+            try await client.ping([endpoint], timeout: .seconds(60))
             let body = [UInt8](repeating: 0x61, count: 200_000)
             let answer = try await client.ask(
-                ClientRequest("POST", "/a", fields: [HeaderField("x", "y")], body: body), of: [endpoint], patience: .seconds(60))
+                ClientRequest("POST", "/a", fields: [HeaderField("x", "y")], body: body), of: [endpoint], timeout: .seconds(60))
             #expect(answer.status == 200 && answer.body == Array("POST /a ".utf8) + body)
-            #expect(try await client.ask(ClientRequest("GET", "/b"), of: [endpoint], patience: .seconds(60)).body == Array("GET /b ".utf8))
+            #expect(try await client.ask(ClientRequest("GET", "/b"), of: [endpoint], timeout: .seconds(60)).body == Array("GET /b ".utf8))
         }
     }
 
@@ -84,7 +84,7 @@ import Testing
             close(connection)
         }
         await #expect(throws: HTTPClientError.malformed("it does not speak HTTP/2")) {
-            try await client.ping([.plain(address)], patience: .seconds(60))
+            try await client.ping([.plain(address)], timeout: .seconds(60))
         }
     }
 
@@ -92,9 +92,9 @@ import Testing
     func unverified() async throws {
         let certificates = try await TestCertificates()
         try await withServer(identity: try certificates.identity()) { address in
-            try await client.connect(to: [.secure(address, try ServerTrust(unverified: "other.example"))], patience: .seconds(60))
+            try await client.connect(to: [.secure(address, try ServerTrust(unverified: "other.example"))], timeout: .seconds(60))
             for trust in [try ServerTrust(name: "127.0.0.1"), try certificates.trust(name: "other.example")] {
-                await #expect { try await client.connect(to: [.secure(address, trust)], patience: .seconds(60)) } throws: {
+                await #expect { try await client.connect(to: [.secure(address, trust)], timeout: .seconds(60)) } throws: {
                     "\($0)".hasPrefix("TLS failed")
                 }
             }
@@ -117,12 +117,12 @@ import Testing
                 let connection = acceptOne(listener)
                 if let stream = try? SecureStream(current.credentials, on: connection, as: .server(.anybody)) {
                     _ = prefer(stream.session, "NORMAL:-VERS-ALL:+VERS-TLS1.2:-CIPHER-ALL:+AES-128-CBC", nil)
-                    while case .wantsRead = stream.greet() {}
+                    while case .wantsRead = stream.handshake() {}
                 }
                 close(connection)
             }
         }
-        try await client.connect(to: [endpoint], patience: .seconds(60))
+        try await client.connect(to: [endpoint], timeout: .seconds(60))
         await #expect { try await AsyncHTTPClient().send(ClientRequest("GET", "/"), to: endpoint) } throws: {
             "\($0)".hasPrefix("TLS failed")
         }
@@ -133,7 +133,7 @@ import Testing
         let listener = try Sockets.listen(on: Address(ipv4: 0x7F00_0001, port: 0))
         defer { close(listener) }
         let address = try Sockets.localAddress(of: listener)
-        let task = Task { [client] in try await client.ping([.plain(address)], patience: .seconds(60)) }
+        let task = Task { [client] in try await client.ping([.plain(address)], timeout: .seconds(60)) }
         let connection = await withCheckedContinuation { continuation in
             startThread(named: "web-test") { continuation.resume(returning: acceptOne(listener)) }
         }

@@ -106,7 +106,7 @@ import Testing
     func lines() throws {
         let text = "a\n\nbcd\r\ne"
         for size in 1...10 {
-            var cutter = LineCutter()
+            var cutter = LineSplitter()
             var lines: [String] = []
             var rest = Array(text.utf8)[...]
             while !rest.isEmpty {
@@ -118,12 +118,12 @@ import Testing
             #expect(cutter.rest() == [0x65])
             #expect(cutter.rest() == nil)
         }
-        var cutter = LineCutter()
+        var cutter = LineSplitter()
         cutter.append([1, 2, 3])
         #expect(throws: HTTPClientError.tooLong(limit: 2)) { try cutter.next(limit: 2) }
         // What a server says while it has nothing to say is no line when the stream ends there.
         for (rest, line) in [("  ", nil), (" x", " x"), ("", nil)] as [(String, String?)] {
-            var cutter = LineCutter()
+            var cutter = LineSplitter()
             cutter.append(Array("a\n\(rest)".utf8))
             #expect(try cutter.next(limit: 4) == [0x61])
             #expect(cutter.lastLine() == line.map { Array($0.utf8) })

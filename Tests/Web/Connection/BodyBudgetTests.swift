@@ -19,14 +19,14 @@ import Testing
         let part = String(repeating: "a", count: 600)
         for client in clients { client.send(Self.post(1_000) + part) }
         // The first is within the bound, the second over it and let through, the third has to wait.
-        #expect(clients.map(\.wishes.wantsRead) == [true, true, false])
+        #expect(clients.map(\.demand.wantsRead) == [true, true, false])
         #expect(budget.bytes == 1_800)
         for client in clients.prefix(2) { client.send(String(repeating: "a", count: 400)) }
         #expect(exchanges.value.count == 2)
-        #expect(!clients[2].wishes.wantsRead)
+        #expect(!clients[2].demand.wantsRead)
         for exchange in exchanges.value { exchange.respond(status: 200) }
         clients[2].turn()
-        #expect(clients[2].wishes.wantsRead)
+        #expect(clients[2].demand.wantsRead)
         clients[2].send(String(repeating: "a", count: 400))
         try #require(exchanges.value.count == 3)
         exchanges.value[2].respond(status: 200)
@@ -41,12 +41,12 @@ import Testing
         let budget = BodyBudget(limit: limits.bodiesBytes)
         let clients = (0..<3).map { _ in MemoryClient(limits: limits, budget: budget) }
         for client in clients { client.send(Self.post(1_000) + String(repeating: "a", count: 200)) }
-        #expect(clients.map(\.wishes.wantsRead) == [true, false, false])
+        #expect(clients.map(\.demand.wantsRead) == [true, false, false])
         clients[1].pass(.seconds(31))
         #expect(clients[1].takeText().hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
         clients[0].leave()
         clients[2].turn()
-        #expect(clients[2].wishes.wantsRead)
+        #expect(clients[2].demand.wantsRead)
         #expect(budget.bytes == 200)
     }
 }

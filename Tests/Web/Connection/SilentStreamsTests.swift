@@ -5,7 +5,7 @@ import Testing
 @testable import PatinaWeb
 
 @Suite("silent streams") struct SilentStreamsTests {
-    private static let sign = SignOfLife([0x20], limit: 3)
+    private static let sign = KeepAlive([0x20], limit: 3)
 
     @Test("silence: over HTTP/1.1 a stream gives its sign every 15 seconds, so often as it may, and again after a piece")
     func version1() throws {
@@ -15,7 +15,7 @@ import Testing
         let exchange = try #require(exchanges.value.first)
         client.pass(.seconds(20))
         #expect(client.takeText() == "", "there is no stream yet")
-        exchange.begin(status: 200, signOfLife: Self.sign)
+        exchange.begin(status: 200, keepAlive: Self.sign)
         _ = exchange.write([0x61]) { _ in }
         _ = client.takeText()
         client.pass(.seconds(14))
@@ -47,7 +47,7 @@ import Testing
         client.talk()
         try #require(exchanges.value.count == 3)
         for (number, exchange) in exchanges.value.enumerated() {
-            exchange.begin(status: 200, signOfLife: number == 2 ? nil : Self.sign)
+            exchange.begin(status: 200, keepAlive: number == 2 ? nil : Self.sign)
             _ = exchange.write([0x61]) { _ in }
         }
         client.memory.pass(.seconds(10))

@@ -23,7 +23,7 @@ import Testing
             })
         let client = MemoryClient(handler, limits: limits)
         for piece in pieces { client.send(piece) }
-        let isRefused = client.wishes.ending == .linger
+        let isRefused = client.demand.ending == .linger
         let output = client.takeBytes()
         client.leave()
         #expect(client.budget.bytes == 0)

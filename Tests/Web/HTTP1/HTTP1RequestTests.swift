@@ -13,7 +13,7 @@ import Testing
         for byte in request.utf8 { pieces.send([byte]) }
         let text = whole.takeText()
         #expect(pieces.takeText() == text)
-        #expect(pieces.wishes.ending == whole.wishes.ending)
+        #expect(pieces.demand.ending == whole.demand.ending)
         return text
     }
 
@@ -125,7 +125,7 @@ import Testing
         #expect(answer.contains("\r\nconnection: close\r\n"))
         #expect(!answer.contains("smuggled"))
         // What the client still sends is taken from it for a while, or it would not see the answer.
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
         let pieces = MemoryClient()
         for byte in request.utf8 { pieces.send([byte]) }
         #expect(pieces.takeText() == answer)

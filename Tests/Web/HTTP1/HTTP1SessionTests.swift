@@ -19,7 +19,7 @@ import Testing
         for _ in 0..<3 {
             client.send(Self.get)
             #expect(client.takeText() == Self.ok)
-            #expect(client.wishes == .init())
+            #expect(client.demand == .init())
         }
         client.send(String(repeating: Self.get, count: 100) + "GET /a HT")
         #expect(client.takeText() == String(repeating: Self.ok, count: 100))
@@ -40,7 +40,7 @@ import Testing
         let answer = client.takeText()
         #expect(answer.contains("connection:") == (said != nil))
         if let said { #expect(answer.contains("\r\nconnection: \(said)\r\n")) }
-        #expect(client.wishes.ending == (said == "close" ? .linger : nil))
+        #expect(client.demand.ending == (said == "close" ? .linger : nil))
     }
 
     @Test("heads: long ones that are not whole have a bound together")
@@ -53,7 +53,7 @@ import Testing
         #expect(client.takeText() == Self.ok)
         client.send(whole + long)
         #expect(client.takeText().hasPrefix("HTTP/1.1 503"))
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
     }
 
     @Test("pipelining: answers come in the order of the requests, and little is read ahead")
@@ -64,16 +64,16 @@ import Testing
         let client = MemoryClient(Self.holding(exchanges), limits: limits)
         client.send(String(repeating: Self.get, count: 3))
         #expect(exchanges.value.count == 1)
-        #expect(client.wishes.wantsRead)
+        #expect(client.demand.wantsRead)
         client.send(Self.get + Self.get)
-        #expect(!client.wishes.wantsRead)
+        #expect(!client.demand.wantsRead)
         for number in 0..<5 {
             try #require(exchanges.value.count == number + 1)
             exchanges.value[number].respond(status: 200, body: [UInt8(ascii: "0") + UInt8(number)])
             client.turn()
             #expect(client.takeText().hasSuffix("\r\n\r\n\(number)"))
         }
-        #expect(client.wishes == .init())
+        #expect(client.demand == .init())
     }
 
     @Test("pipelining: who does not read its answers gets no more of them")
@@ -87,13 +87,13 @@ import Testing
         client.setRoom(0)
         client.send(String(repeating: Self.get, count: 100))
         #expect(count.value == 3)
-        #expect(!client.wishes.wantsRead)
+        #expect(!client.demand.wantsRead)
         client.setRoom(100_000)
         #expect(count.value == 4)
         client.setRoom(.max)
         #expect(count.value == 100)
         #expect(client.takeBytes().count { $0 == 0x61 } == 100 * 100_000)
-        #expect(client.wishes == .init())
+        #expect(client.demand == .init())
     }
 
     @Test("answers: an exchange counts once")
@@ -128,7 +128,7 @@ import Testing
             }))
         broken.send(Self.get)
         #expect(broken.takeText() == "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\na\r\n")
-        #expect(broken.wishes.ending == .close)
+        #expect(broken.demand.ending == .close)
         // To HTTP/1.0 the end of the connection is a good one.
         let old = MemoryClient(
             ScriptedHandler(answer: { _, exchange in
@@ -137,7 +137,7 @@ import Testing
             }))
         old.send("GET /a HTTP/1.0\r\n\r\n")
         #expect(old.takeText().hasSuffix("\r\n\r\na"))
-        #expect(old.wishes.ending == .reset)
+        #expect(old.demand.ending == .reset)
     }
 
     @Test("answers: fields, and statuses without a body")
@@ -187,8 +187,8 @@ import Testing
     @Test("date: each answer says when it was made")
     func date() {
         let seconds = Box(784_111_777)
-        let client = MemoryClient(date: AnswerDate { seconds.value })
-        let framed = HTTP2Client(MemoryClient(date: AnswerDate { seconds.value }))
+        let client = MemoryClient(date: DateHeader { seconds.value })
+        let framed = HTTP2Client(MemoryClient(date: DateHeader { seconds.value }))
         for text in ["Sun, 06 Nov 1994 08:49:37 GMT", "Sun, 06 Nov 1994 08:49:38 GMT"] {
             client.send(Self.get)
             #expect(client.takeText() == "HTTP/1.1 200 OK\r\ndate: \(text)\r\ncontent-length: 7\r\n\r\nGET /a ")
@@ -210,7 +210,7 @@ import Testing
         #expect(client.takeText() == "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nPOST /a b")
         client.send("POST /no HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\n")
         #expect(client.takeText() == "HTTP/1.1 401 Unauthorized\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
     }
 
     @Test("refusal: a short body is skipped, a long one ends the connection")
@@ -224,7 +224,7 @@ import Testing
         }
         client.send("POST /no HTTP/1.1\r\nhost: x\r\ncontent-length: 1000000\r\n\r\n")
         #expect(client.takeText() == "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
     }
 
     @Test("streaming: chunks, and the end of the connection for HTTP/1.0")
@@ -246,7 +246,7 @@ import Testing
         #expect(client.takeText().hasSuffix("transfer-encoding: chunked\r\n\r\n"))
         client.send("GET /a HTTP/1.0\r\nconnection: keep-alive\r\n\r\n")
         #expect(client.takeText() == "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\nconnection: close\r\n\r\n\(text)")
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
     }
 
     @Test("streaming: a connection that is to be closed stays open until the end", arguments: ["HTTP/1.0", "HTTP/1.1"])
@@ -258,11 +258,11 @@ import Testing
         exchange.begin(status: 200)
         _ = exchange.write([0x61]) { _ in }
         client.turn()
-        #expect(client.wishes.ending == nil)
+        #expect(client.demand.ending == nil)
         #expect(exchange.write([0x62]) { _ in } == .wanted)
         exchange.finish()
         client.turn()
-        #expect(client.wishes.ending == .linger)
+        #expect(client.demand.ending == .linger)
     }
 
     @Test("streaming: a client that does not read makes the handler wait")
@@ -281,7 +281,7 @@ import Testing
         #expect(exchange.write(piece) { _ in } == .wanted)
         #expect(exchange.write(piece) { outcome in outcomes.change { $0.append(outcome) } } == nil)
         client.turn()
-        #expect(client.wishes.wantsWrite)
+        #expect(client.demand.wantsWrite)
         client.setRoom(100)
         #expect(outcomes.value == [])
         client.setRoom(1_000)
@@ -290,7 +290,7 @@ import Testing
         exchange.finish()
         client.turn()
         #expect(client.takeText().filter { $0 == "a" }.count == 1_800 + 1)
-        #expect(client.wishes == .init())
+        #expect(client.demand == .init())
     }
 
     @Test("gone: a client that leaves ends its request and its stream")
@@ -330,9 +330,9 @@ import Testing
     func timeouts() {
         let silent = MemoryClient()
         silent.pass(.seconds(60))
-        #expect(silent.wishes.ending == nil)
+        #expect(silent.demand.ending == nil)
         silent.pass(.seconds(1))
-        #expect(silent.wishes.ending == .close)
+        #expect(silent.demand.ending == .close)
         #expect(silent.takeText() == "")
 
         let idle = MemoryClient()
@@ -340,10 +340,10 @@ import Testing
         idle.pass(.seconds(300))
         idle.send(Self.get)
         idle.pass(.seconds(300))
-        #expect(idle.wishes.ending == nil)
+        #expect(idle.demand.ending == nil)
         _ = idle.takeText()
         idle.pass(.seconds(1))
-        #expect(idle.wishes.ending == .close)
+        #expect(idle.demand.ending == .close)
         #expect(idle.takeText() == "")
 
         let slowHead = MemoryClient()
@@ -367,9 +367,9 @@ import Testing
         deaf.setRoom(3)
         deaf.send(Self.get)
         deaf.pass(.seconds(300))
-        #expect(deaf.wishes.ending == nil)
+        #expect(deaf.demand.ending == nil)
         deaf.pass(.seconds(1))
-        #expect(deaf.wishes.ending == .close)
+        #expect(deaf.demand.ending == .close)
     }
 
     @Test("draining: an idle connection closes, a busy one after its answer")
@@ -377,19 +377,19 @@ import Testing
         let idle = MemoryClient()
         idle.send(Self.get)
         idle.drain(isFinal: false)
-        #expect(idle.wishes.ending == .close)
+        #expect(idle.demand.ending == .close)
         let silent = MemoryClient()
         silent.drain(isFinal: false)
-        #expect(silent.wishes.ending == .close)
+        #expect(silent.demand.ending == .close)
         let exchanges = Box<[Exchange]>([])
         let busy = MemoryClient(Self.holding(exchanges))
         busy.send(Self.get)
         busy.drain(isFinal: false)
         busy.drain(isFinal: true)
-        #expect(busy.wishes.ending == nil)
+        #expect(busy.demand.ending == nil)
         exchanges.value[0].respond(status: 200)
         busy.turn()
         #expect(busy.takeText() == "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-        #expect(busy.wishes.ending == .linger)
+        #expect(busy.demand.ending == .linger)
     }
 }

@@ -13,7 +13,7 @@ import Testing
         memory.send(start)
         for number in 0..<count {
             memory.send(frame(UInt32(number)))
-            if memory.wishes.ending != nil { return number + 1 }
+            if memory.demand.ending != nil { return number + 1 }
         }
         return nil
     }
@@ -22,7 +22,7 @@ import Testing
     func violation() {
         let memory = MemoryClient()
         #expect(Self.flood(memory, 2) { _ in Frame.make(0, 0, 0, [1, 2, 3]) } == 1)
-        #expect(memory.wishes.ending == .linger)
+        #expect(memory.demand.ending == .linger)
         let goodbye = Frame.parse(memory.takeBytes()).last
         #expect(goodbye?.type == 7)
         #expect(goodbye?.payload[7] == 1)
@@ -93,7 +93,7 @@ import Testing
         memory.send(Self.start)
         let frame = Frame.make(type, 0, 0, type == 6 ? [UInt8](repeating: 0, count: 8) : [])
         var count = 0
-        while memory.wishes.wantsRead, memory.wishes.ending == nil, count < 100_000 {
+        while memory.demand.wantsRead, memory.demand.ending == nil, count < 100_000 {
             memory.send(frame)
             count += 1
         }

@@ -18,7 +18,7 @@ import Testing
             #expect(client.answers[id]?.fields == [":status": "200", "content-length": "\(length)"])
             #expect(client.answers[id]?.code == 0)
         }
-        #expect(client.memory.wishes == .init())
+        #expect(client.memory.demand == .init())
     }
 
     @Test("http/2: the head of a request reads as that of HTTP/1.1")
@@ -222,19 +222,19 @@ import Testing
         client.memory.drain(isFinal: true)
         client.talk()
         #expect(client.goodbyes.last == [Int64(second), 0])
-        #expect(client.memory.wishes.ending == nil)
+        #expect(client.memory.demand.ending == nil)
         for exchange in exchanges.value { exchange.respond(status: 200) }
         client.talk()
         #expect(client.answers[first]?.status == "200")
         #expect(client.answers[second]?.status == "200")
-        #expect(client.memory.wishes.ending == .linger)
+        #expect(client.memory.demand.ending == .linger)
         let idle = HTTP2Client()
         idle.talk()
         idle.memory.drain(isFinal: false)
         idle.memory.drain(isFinal: true)
         idle.talk()
         #expect(idle.goodbyes.count == 2)
-        #expect(idle.memory.wishes.ending == .linger)
+        #expect(idle.memory.demand.ending == .linger)
     }
 
     @Test("http/2: silence, a body that does not come, and an answer that is not read")
@@ -242,9 +242,9 @@ import Testing
         let idle = HTTP2Client()
         #expect(idle.answer("GET", "/")?.status == "200")
         idle.memory.pass(.seconds(300))
-        #expect(idle.memory.wishes.ending == nil)
+        #expect(idle.memory.demand.ending == nil)
         idle.memory.pass(.seconds(1))
-        #expect(idle.memory.wishes.ending == .linger)
+        #expect(idle.memory.demand.ending == .linger)
 
         let slow = HTTP2Client()
         let id = slow.request("POST", "/", body: [0x61], isOpen: true)

@@ -79,15 +79,15 @@ import Testing
         arguments: [
             ("", nil), ("sec-fetch-site: same-origin\r\norigin: https://public.example", nil), ("sec-fetch-site: none", nil),
             ("origin: http://127.0.0.1:8080", nil), ("sec-fetch-site: same-site\r\norigin: http://127.0.0.1:8080", nil),
-            ("origin: http://127.0.0.1:3000", PageSender(origin: "http://127.0.0.1:3000", isCertain: false)),
-            ("origin: http://127.0.0.1", PageSender(origin: "http://127.0.0.1", isCertain: false)),
-            ("origin: null", PageSender(origin: "null", isCertain: false)),
-            ("sec-fetch-site: cross-site", PageSender(origin: nil, isCertain: true)),
-            ("sec-fetch-site: same-site", PageSender(origin: nil, isCertain: true)),
-            ("Sec-Fetch-Site: Cross-Site\r\norigin: http://127.0.0.1:8080", PageSender(origin: "http://127.0.0.1:8080", isCertain: true)),
-        ] as [(String, PageSender?)])
-    func pages(fields: String, page: PageSender?) {
-        let seen = Box<PageSender?>(nil)
+            ("origin: http://127.0.0.1:3000", ForeignPage(origin: "http://127.0.0.1:3000", isCertain: false)),
+            ("origin: http://127.0.0.1", ForeignPage(origin: "http://127.0.0.1", isCertain: false)),
+            ("origin: null", ForeignPage(origin: "null", isCertain: false)),
+            ("sec-fetch-site: cross-site", ForeignPage(origin: nil, isCertain: true)),
+            ("sec-fetch-site: same-site", ForeignPage(origin: nil, isCertain: true)),
+            ("Sec-Fetch-Site: Cross-Site\r\norigin: http://127.0.0.1:8080", ForeignPage(origin: "http://127.0.0.1:8080", isCertain: true)),
+        ] as [(String, ForeignPage?)])
+    func pages(fields: String, page: ForeignPage?) {
+        let seen = Box<ForeignPage?>(nil)
         let client = MemoryClient(
             ScriptedHandler(refuse: { head in
                 seen.set(head.foreignPage)

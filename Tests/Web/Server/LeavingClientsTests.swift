@@ -114,7 +114,7 @@ import Testing
                 var wanted = pollfd(fd: socket, events: Int16(events), revents: 0)
                 #expect(poll(&wanted, 1, 60_000) == 1)
             }
-            while case let greeting = client.greet(), greeting != .done {
+            while case let greeting = client.handshake(), greeting != .done {
                 try #require([.wantsRead, .wantsWrite].contains(greeting))
                 wait(for: greeting == .wantsRead ? POLLIN : POLLOUT)
             }

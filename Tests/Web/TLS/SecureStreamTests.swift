@@ -26,11 +26,11 @@ import Testing
         deinit { for socket in sockets { close(socket) } }
 
         /// Lets both speak in turn until neither has anything to wait for.
-        func greet() -> (client: SecureStream.Greeting, server: SecureStream.Greeting) {
-            var result = (client: SecureStream.Greeting.wantsRead, server: SecureStream.Greeting.wantsRead)
+        func handshake() -> (client: SecureStream.HandshakeResult, server: SecureStream.HandshakeResult) {
+            var result = (client: SecureStream.HandshakeResult.wantsRead, server: SecureStream.HandshakeResult.wantsRead)
             for _ in 0..<10 {
-                if result.client == .wantsRead || result.client == .wantsWrite { result.client = client.greet() }
-                if result.server == .wantsRead || result.server == .wantsWrite { result.server = server.greet() }
+                if result.client == .wantsRead || result.client == .wantsWrite { result.client = client.handshake() }
+                if result.server == .wantsRead || result.server == .wantsWrite { result.server = server.handshake() }
             }
             return result
         }
@@ -49,7 +49,7 @@ import Testing
     func heldBack() async throws {
         let certificates = try await TestCertificates()
         let ends = try Ends(try certificates.identity(), try certificates.trust())
-        #expect(ends.greet() == (.done, .done))
+        #expect(ends.handshake() == (.done, .done))
         var output = OutputQueue()
         var expected: [UInt8] = []
         // Pieces of all sizes: some are put together, some are more than a record.
@@ -83,7 +83,7 @@ import Testing
     func newKeys() async throws {
         let certificates = try await TestCertificates()
         let ends = try Ends(try certificates.identity(), try certificates.trust())
-        #expect(ends.greet() == (.done, .done))
+        #expect(ends.handshake() == (.done, .done))
         // `gnutls_session_key_update`; 1 is GNUTLS_KU_PEER. The library's module would hide what Glibc declares of sockets.
         let symbol = try #require(dlsym(nil, "gnutls_session_key_update"))
         let update = unsafeBitCast(symbol, to: (@convention(c) (OpaquePointer, UInt32) -> Int32).self)
@@ -118,7 +118,7 @@ import Testing
         ] {
             let trust = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: shown)
             let ends = try Ends(try certificates.identity(authority: true, demandsClients: demands), trust)
-            let result = ends.greet()
+            let result = ends.handshake()
             #expect((result.server == .done) == isLetIn, "\(demands) \(shown?.certificate ?? "none"): \(result)")
             guard !isLetIn else { continue }
             // With TLS 1.3 the client hears of it only when it reads.
@@ -137,12 +137,12 @@ import Testing
             try await certificates.issue("other", purpose: purpose)
             let trust = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: certificates.files("other"))
             let ends = try Ends(try certificates.identity(authority: true, demandsClients: demanded), trust)
-            let result = ends.greet()
+            let result = ends.handshake()
             #expect((result.server == .done) == (purpose == "clientAuth"), "a client with \(purpose): \(result)")
             // Whoever has the server's own key may come in.
             try await certificates.issue("server", purpose: purpose)
             let own = try ServerTrust(name: "localhost", authority: certificates.path("ca.pem"), client: certificates.files("server"))
-            let answer = try Ends(try certificates.identity(authority: true, demandsClients: demanded), own).greet()
+            let answer = try Ends(try certificates.identity(authority: true, demandsClients: demanded), own).handshake()
             if purpose == "serverAuth" {
                 #expect(answer.client == .done && answer.server == .done, "\(answer)")
             } else if case .failed(let reason) = answer.client {
@@ -162,7 +162,7 @@ import Testing
             (try certificates.trust(name: "127.0.0.2"), "name in the certificate does not match"),
             (try stranger.trust(), "issuer is unknown"),
         ] {
-            let result = try Ends(try certificates.identity(), trust).greet()
+            let result = try Ends(try certificates.identity(), trust).handshake()
             guard case .failed(let reason) = result.client else {
                 Issue.record("\(trust.name): \(result)")
                 continue

@@ -1,0 +1,159 @@
+import PatinaCore
+import PatinaStore
+
+/// One subscribed query and its result, shared by all clients that subscribe to the same query.
+final class Subscription {
+    let id: SubscriptionID
+    /// Its key in the log.
+    let number: Int64
+    /// The SQL with expanded parameters, plus a suffix if that alone is ambiguous.
+    let identity: String
+    let hash: UInt64
+    let parameters: [Value]
+    /// Rebuilt when the schema changes.
+    var plan: QueryPlan
+    var result = QueryResult()
+    /// The bytes counted for it in the budget.
+    var countedBytes = 0
+    var isRemoved = false
+    /// The id of the last change; 0 before the first.
+    var lastChange: UInt64 = 0
+    /// The last change that the log's checkpoint includes.
+    var savedChange: UInt64 = 0
+    /// The duration of the first run.
+    var time = Duration.zero
+    var cost = RecentCost()
+    /// The subscribers, oldest first.
+    var clients: [SubscriptionClient] = []
+    /// When the last client left. Nil while there is one, even one that is waiting for its first rows.
+    var idleSince: Instant?
+    /// The newest changes in order, kept until all clients have them.
+    var newest: [SubscriptionChanges] = []
+    /// The rows that new clients are receiving.
+    var snapshot: ResultSnapshot?
+    /// The part of the result that must be re-evaluated.
+    var touched = Touched.nothing
+    /// The result is only in the log, and may be stale.
+    var isStored = false
+    /// The memory that the stored result needs when loaded. 0 if unknown, as after a restart.
+    var storedBytes = 0
+    var hasRun = false
+    /// A slow query does not run again before this time.
+    var restsUntil = Instant.zero
+    /// The state of its full run on another thread.
+    var longRun = LongRunState.none
+    /// The last full run was too slow for the shared thread.
+    var isLong = false
+    /// Finding the affected partitions failed or was too slow, so every change affects the whole result.
+    var isHardToTouch = false
+    /// How often it far exceeded its time slice. SQLite cannot be interrupted inside a single function call.
+    var overruns = 0
+    /// Until this time, it always runs in full on another thread.
+    var awayUntil = Instant.zero
+    /// The number of consecutive runs that failed for lack of resources.
+    var failures = 0
+
+    enum LongRunState {
+        case none
+        case underWay(UInt64)
+        case arrived([FoundRow], ResultBudget.Share, took: Duration)
+    }
+
+    enum Touched {
+        case nothing
+        /// Partitions, by the keys of the first table.
+        case partitions([[UInt8]])
+        case everything
+    }
+
+    init(_ id: SubscriptionID, number: Int64, identity: String, hash: UInt64, parameters: [Value], plan: QueryPlan) {
+        self.id = id
+        self.number = number
+        self.identity = identity
+        self.hash = hash
+        self.parameters = parameters
+        self.plan = plan
+    }
+
+    /// Its result is being kept up to date.
+    var isFollowed: Bool { hasRun && !isStored }
+    var isTouched: Bool { if case .nothing = touched { false } else { true } }
+    /// A new client can start from the current result.
+    var isCurrent: Bool { if case .none = longRun { isFollowed && !isTouched } else { false } }
+    var isRunningLong: Bool { if case .underWay = longRun { true } else { false } }
+    var hasArrived: Bool { if case .arrived = longRun { true } else { false } }
+    /// The earliest time for the next run. Only full runs and retries are delayed.
+    var due: Instant {
+        if case .partitions = touched, plan.partitionTable != nil, failures == 0 { .zero } else { restsUntil }
+    }
+    /// It must be re-evaluated when it is due. A slow query without clients is not.
+    var isWaiting: Bool { if case .none = longRun { isFollowed && isTouched && !(isLong && clients.isEmpty) } else { false } }
+
+    var query: Statement { Statement(plan.text, .positional(parameters)) }
+
+    func touch(_ partition: [UInt8]) {
+        switch touched {
+        case .nothing: touched = .partitions([partition])
+        case .partitions(var known):
+            touched = .nothing
+            known.append(partition)
+            touched = .partitions(known)
+        case .everything: break
+        }
+    }
+
+    /// A snapshot of all rows, shared by clients that arrive before the next change.
+    func rows(_ account: ResultSnapshot.Account) -> ResultSnapshot {
+        if let snapshot, snapshot.lastChange == lastChange { return snapshot }
+        let made = ResultSnapshot(result.rows, lastChange: lastChange, bytes: result.bytes, account)
+        snapshot = made
+        return made
+    }
+}
+
+/// A result as of one change. A slow client keeps it alive after the result has moved on.
+final class ResultSnapshot {
+    /// The total size of all snapshots.
+    final class Account { var bytes = 0 }
+
+    let rows: [SubscriptionRow]
+    /// The last change in the rows.
+    let lastChange: UInt64
+    private let bytes: Int
+    private let account: Account
+
+    init(_ rows: [SubscriptionRow], lastChange: UInt64, bytes: Int, _ account: Account) {
+        (self.rows, self.lastChange, self.bytes, self.account) = (rows, lastChange, bytes, account)
+        account.bytes += bytes
+    }
+
+    deinit { account.bytes -= bytes }
+}
+
+/// One subscriber. It has a position in the subscription's changes, and no queue.
+final class SubscriptionClient {
+    let number: UInt64
+    let sink: any SubscriptionSink
+    /// The next change to send.
+    var next: UInt64
+    /// The columns and initial rows that are still to be sent.
+    var opening: Opening?
+    /// The sink is full.
+    var isBusy = false
+    /// When the sink last became full.
+    var busySince = Instant.zero
+
+    struct Opening {
+        var columns: [String]?
+        var snapshot: ResultSnapshot
+        /// The number of rows sent.
+        var sent = 0
+        var time: Duration
+    }
+
+    init(number: UInt64, sink: any SubscriptionSink, next: UInt64) {
+        self.number = number
+        self.sink = sink
+        self.next = next
+    }
+}

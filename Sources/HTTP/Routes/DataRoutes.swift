@@ -1,0 +1,194 @@
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+import PatinaWeb
+
+/// `POST /v1/transactions` and `POST /v1/queries`.
+extension APIHandler {
+    func handleTransaction(_ call: Route.Call) throws {
+        let (request, query, exchange, limit, permit) = (call.request, call.query, call.exchange, call.limit, call.permit)
+        let (timeout, blobs) = (try query.timeout(), try query.blobForm())
+        let wait = try DurableWait(query)
+        // Invalid UTF-8 has already been replaced with U+FFFD, which could make two different keys equal.
+        let key = request.head.value(of: "idempotency-key").map { $0.unicodeScalars.contains("\u{FFFD}") ? nil : RequestKey($0) }
+        if case .some(nil) = key {
+            return exchange.respond(.text(400, "the header idempotency-key must have 1 to \(RequestKey.byteLimit) bytes of UTF-8"))
+        }
+        let statements: [Statement]
+        var share: StatementMemory.Share?
+        if request.body.count <= limits.inlineBytes {
+            statements = try StatementDecoder.statements(request.body)
+        } else {
+            let most = memory.statements(in: request.body.count)
+            guard let many = try StatementDecoder.statements(request.body, atMost: most) else {
+                return exchange.respond(
+                    .text(413, "the transaction has more than the \(most) statements that fit in memory; split it into several"))
+            }
+            share = memory.take(many.count, of: request.body.count)
+            guard share != nil else { return exchange.respond(.text(503, "too many large transactions at once: try again later")) }
+            statements = many
+        }
+        let inlineCodes = request.head.wantsInlineCodes
+        guard !statements.isEmpty else {
+            return exchange.respond(transactionFailure(400, "at least 1 statement is required", .badRequest, inline: inlineCodes))
+        }
+        guard limit.enter() else { return exchange.respond(.overloaded) }
+        let started = ContinuousClock.now
+        let writer = call.bearer == nil ? defaultWriter : sql(for: call)
+        let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, permit, share] result in
+            defer { withExtendedLifetime(permit) {} }
+            limit.leave()
+            // Released before the response, because the client may send its next request at once.
+            share?.giveBack()
+            switch result {
+            case .success(let outcome):
+                if let wait { return confirm(outcome, wait, since: started, blobs, exchange) }
+                exchange.respond(.json(200, encode(outcome, blobs, time: started.duration(to: .now))))
+            case .failure(let error): exchange.respond(transactionFailure(error, hasKey: key != nil, inline: inlineCodes))
+            }
+        }
+        exchange.onGone(cancel)
+    }
+
+    func handleQuery(_ call: Route.Call) throws {
+        let (query, exchange, limit) = (call.query, call.exchange, call.limit)
+        let (timeout, blobs) = (try query.timeout(), try query.blobForm())
+        let statement = try StatementDecoder.statement(call.request.body)
+        let versions = try query.seenVersions()
+        let (access, inlineCodes) = (sql(for: call), call.request.head.wantsInlineCodes)
+        guard limit.enter() else { return exchange.respond(.overloaded) }
+        guard versions.isEmpty else {
+            let task = Task {
+                guard await access.waitUntilSeen(versions, timeout: (timeout ?? limits.queryTimeout) ?? DurableWait.longestTimeout)
+                else {
+                    limit.leave()
+                    return exchange.respond(
+                        .error(
+                            503, "the versions in `after` have not reached this node: try again later, or query the node that wrote them", code: .timeout))
+                }
+                let answer = QueryResponseWriter(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
+                exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
+            }
+            return exchange.onGone { task.cancel() }
+        }
+        let answer = QueryResponseWriter(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
+        exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
+    }
+
+    /// Responds once other nodes have confirmed the transaction. It is committed locally, so the status is 200 either way.
+    private func confirm(
+        _ outcome: TransactionOutcome, _ wait: DurableWait, since start: ContinuousClock.Instant, _ blobs: BlobForm, _ exchange: Exchange
+    ) {
+        Task {
+            // A transaction that changed nothing needs no confirmation.
+            var confirmation = ConfirmedVersion(version: 0, holders: [], missing: [])
+            if let version = outcome.version {
+                confirmation = await defaultWriter.confirm(version, by: wait.wanted, isRegional: wait.isRegional, timeout: wait.timeout)
+            }
+            let isEnough = outcome.version == nil || wait.isEnough(confirmation)
+            exchange.respond(.json(200, encode(outcome, blobs, time: start.duration(to: .now), (confirmation, isEnough))))
+        }
+    }
+
+    private func encode(
+        _ outcome: TransactionOutcome, _ blobs: BlobForm, time: Duration, _ durable: (by: ConfirmedVersion, isEnough: Bool)? = nil
+    ) -> [UInt8] {
+        var writer = JSONWriter(capacity: 160 + 48 * outcome.results.count)
+        writer.raw("{\"results\":[")
+        for (index, result) in outcome.results.enumerated() {
+            writer.raw(index == 0 ? "{\"rows_affected\":" : ",{\"rows_affected\":")
+            writer.integer(Int64(result.rowsAffected))
+            writer.raw(",\"time\":")
+            writer.seconds(result.duration)
+            if let returned = result.rows {
+                writer.raw(",\"columns\":")
+                writer.strings(returned.columns)
+                writer.raw(",\"rows\":")
+                writer.array(returned.rows) { writer, row in writer.array(row) { $0.value($1, blobs: blobs) } }
+            }
+            if result.areRowsLost { writer.raw(",\"rows_lost\":true") }
+            writer.raw("}")
+        }
+        finish(&writer, time: time, version: outcome.version)
+        if outcome.isRepeated { writer.raw(",\"repeated\":true") }
+        if let durable {
+            writer.raw(",\"durable\":{\"enough\":")
+            writer.boolean(durable.isEnough)
+            writer.raw(",\"has\":")
+            writer.array(durable.by.holders) { $0.string($1.hexadecimal) }
+            writer.raw(",\"missing\":")
+            writer.array(durable.by.missing) { $0.string($1.hexadecimal) }
+            writer.raw("}")
+        }
+        writer.raw("}")
+        return writer.bytes
+    }
+
+    private func transactionFailure(_ error: StoreError, hasKey: Bool, inline: Bool) -> Response {
+        // A commit whose fsync failed may still be in the WAL, where the next start finds it.
+        if error.isFatal { return transactionFailure(500, error.message, .outcomeUnknown, inline: inline, outcome: "outcome_unknown") }
+        switch error.code {
+        case .forbidden: return .error(403, error.description)
+        case .idempotencyKeyReused: return transactionFailure(422, error.description, error.code, inline: inline)
+        case let code:
+            let outcome = hasKey && code.isStatementError ? "statement_failed" : nil
+            return transactionFailure(error.isOverload ? 503 : 500, error.message, code, inline: inline, outcome: outcome)
+        }
+    }
+
+    /// - Parameter outcome: the top-level `code` field, which says what is known about earlier attempts with the same idempotency key.
+    private func transactionFailure(_ status: Int, _ message: String, _ code: ErrorCode, inline: Bool, outcome: String? = nil) -> Response {
+        var writer = JSONWriter()
+        writer.raw("{\"results\":[")
+        writer.error(message, code: inline ? code : nil)
+        finish(&writer, time: .zero, version: nil)
+        if let outcome {
+            writer.raw(",\"code\":")
+            writer.string(outcome)
+        }
+        writer.raw("}")
+        return .json(status, writer.bytes).withErrorCode(code)
+    }
+
+    private func finish(_ writer: inout JSONWriter, time: Duration, version: UInt64?) {
+        writer.raw("],\"time\":")
+        writer.seconds(time)
+        writer.raw(",\"version\":")
+        if let version { writer.integer(version) } else { writer.null() }
+        writer.raw(",\"actor_id\":")
+        writer.actor(backend.actor)
+    }
+}
+
+extension StoreError {
+    /// The request is valid, and a later retry may succeed.
+    var isOverload: Bool {
+        switch self {
+        case .busy, .closed: true
+        case .sqlite, .schema, .refusedSchema, .corrupt, .notReadOnly, .statementRefused, .parameter, .tooLarge, .interrupted: false
+        }
+    }
+
+    /// Errors from the database carry the prefix that Corrosion's clients expect. An explained timeout is the agent's own message.
+    fileprivate var message: String {
+        switch self {
+        case .sqlite where code == .timeout: description
+        case .sqlite, .notReadOnly, .statementRefused, .parameter, .interrupted: "rusqlite: \(description)"
+        case .schema, .refusedSchema, .corrupt, .tooLarge, .busy, .closed: description
+        }
+    }
+}
+
+extension ErrorCode {
+    /// Only running a statement produces these codes, so the store looked for the idempotency key and did not find it. A lock, a full disk
+    /// or a timeout can also end a transaction before that lookup, or afterwards in a group commit.
+    fileprivate var isStatementError: Bool {
+        switch self {
+        case .syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement, .invalidParameter, .constraintFailed, .datatypeMismatch,
+            .limitExceeded:
+            true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,32 @@
+import Synchronization
+
+/// Limits the number of concurrent requests of a route. Excess requests are rejected at once and never queued.
+final class ConcurrencyLimit: Sendable {
+    let maximum: Int
+    private let current = Atomic<Int>(0)
+
+    init(_ maximum: Int) { self.maximum = maximum }
+
+    /// Takes a slot, which `leave()` releases. Returns false if all slots are taken.
+    func enter() -> Bool {
+        if current.add(1, ordering: .relaxed).newValue <= maximum { return true }
+        leave()
+        return false
+    }
+
+    func leave() { current.subtract(1, ordering: .relaxed) }
+
+    /// Like `enter`, for a request that can end in several ways. Returns nil if all slots are taken.
+    func slot() -> Slot? { enter() ? Slot(self) : nil }
+
+    /// A slot that is released exactly once, at the latest on deinit.
+    final class Slot: Sendable {
+        private let limit: ConcurrencyLimit
+        private let isTaken = Atomic(true)
+
+        fileprivate init(_ limit: ConcurrencyLimit) { self.limit = limit }
+        deinit { leave() }
+
+        func leave() { if isTaken.exchange(false, ordering: .relaxed) { limit.leave() } }
+    }
+}

@@ -5,7 +5,7 @@ import PatinaStore
 extension Subscriptions {
     /// Runs part of a query on the shared thread, within its time slice.
     ///
-    /// - Parameter timeSlice: nil uses the default.
+    /// - Parameter timeLimit: nil uses the default.
     func runHere<Result>(
         _ subscription: Subscription, bytes: Int, timeLimit: Duration? = nil, _ body: (Evaluator.Bound) throws(StoreError) -> Result
     ) throws(StoreError) -> Result {

@@ -63,7 +63,7 @@ struct ComfortTests {
             #expect(try await rows.next() == ["old"])
             #expect(try await rows.next(within: .seconds(60)) == [])
             let words = told.mutex.withLock { $0 }
-            #expect(words.first?.contains("no answer in time") == true && words.last == "back")
+            #expect(words.first?.contains("the request timed out") == true && words.last == "back")
             #expect(gateway.seen.first?.target == "/v1/subscriptions?heartbeat=1")
         }
     }
@@ -136,7 +136,7 @@ struct ComfortTests {
         }
         try await client.execute("A")
         let lines = told.mutex.withLock { $0 }
-        #expect(lines.map { $0 == "asked" } == [true, false, true] && lines[1].contains("asking again") && !lines[1].contains("secret"))
+        #expect(lines.map { $0 == "asked" } == [true, false, true] && lines[1].contains("retrying in") && !lines[1].contains("secret"))
         client.tokenSource = { "secret\n" }
         #expect(await outcome { try await client.execute("A") } == ".misuse")
         #expect(gateway.seen.count == 2)

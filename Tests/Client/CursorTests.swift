@@ -43,7 +43,7 @@ extension StreamCursor {
         var cursor = SubscriptionCursor("S")
         _ = cursor.opened(id: "i")
         _ = try cursor.take(#"{"columns":["a"]}"#, #"{"row":[1,["x"]]}"#)
-        #expect(throws: lost("the connection broke before all rows had come")) { try cursor.next() }
+        #expect(throws: lost("the connection broke before all rows had arrived")) { try cursor.next() }
         #expect(try cursor.take(#"{"eoq":{"change_id":0}}"#) == [.ready])
         #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/i", ["from=0", "skip_rows=true"]), lostStatus: 404))
         _ = cursor.opened(id: "i")

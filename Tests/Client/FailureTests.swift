@@ -185,7 +185,7 @@ struct FailureTests {
     @Test("failures: an alert of TLS that may follow a request does not say that it was not sent")
     func alert() async {
         for (alert, expected) in [("Internal error", ".broken"), ("Bad record MAC", ".broken"), ("Certificate is bad", ".unreachable")] {
-            #expect(await outcome { throw AgentClientError(.refused(reason: "the other side refused: \(alert)"), "here") } == expected)
+            #expect(await outcome { throw AgentClientError(.refused(reason: "the peer refused: \(alert)"), "here") } == expected)
         }
     }
 

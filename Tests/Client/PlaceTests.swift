@@ -38,7 +38,7 @@ import Testing
             "http://u@127.0.0.1/", "http://127.0.0.1/?a\r\nb: c", "http://[::1", "http://a:b:c", "http://é", "unix:patina.sock",
         ]
         for text in texts { #expect(message { _ = try AgentClient(text) }.hasPrefix("the URL \(text) ")) }
-        #expect(message { _ = try AgentClient("http://127.0.0.1", token: "a\r\nb: c") }.hasPrefix("the token has characters"))
+        #expect(message { _ = try AgentClient("http://127.0.0.1", token: "a\r\nb: c") }.hasPrefix("the token contains invalid"))
         let missing = message { _ = try AgentClient("https://127.0.0.1", tls: TLSOptions(authority: "/nowhere/ca.pem")) }
         #expect(missing.hasPrefix("TLS: /nowhere/ca.pem: "))
         #expect(message { _ = try AgentClient("https://127.0.0.1", tls: TLSOptions(key: "a")) }.hasPrefix("TLS needs"))

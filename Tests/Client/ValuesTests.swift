@@ -43,10 +43,10 @@ private struct Sample: Decodable, Equatable {
     func mismatches() {
         #expect(
             message { _ = try row["text"] as String }
-                == "column text holds NULL, which is no String: ask for String?, or give it a value with coalesce()")
-        #expect(message { _ = try row["big"] as Int32 }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is no Int32"))
-        #expect(message { _ = try row["big"] as Double }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is no Double"))
-        #expect(message { _ = try row["id"] as Bool }.hasPrefix("column id holds the INTEGER 7, which is no Bool"))
+                == "column text holds NULL, which is not a String: ask for String?, or give it a value with coalesce()")
+        #expect(message { _ = try row["big"] as Int32 }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is not a Int32"))
+        #expect(message { _ = try row["big"] as Double }.hasPrefix("column big holds the INTEGER 9223372036854775807, which is not a Double"))
+        #expect(message { _ = try row["id"] as Bool }.hasPrefix("column id holds the INTEGER 7, which is not a Bool"))
         #expect(message { _ = try row["colour"] as [UInt8] }.hasPrefix("column colour holds TEXT"))
         #expect(message { _ = try row["name"] as Int }.hasPrefix("there is no column name: the row has id, big,"))
         #expect(message { _ = try row[7] as Int } == "there is no column 7: the row has 7")
@@ -64,7 +64,7 @@ private struct Sample: Decodable, Equatable {
         #expect(try ResultRow(columns: ["a"], values: [.null]).decode(String?.self) == nil)
         #expect(message { _ = try row.decode(Int.self) } == "Int is one value, but the row has 7")
         #expect(message { _ = try single.decode(Sample.self) }.contains("there is no column id: the row has count(*)"))
-        #expect(message { _ = try ResultRow(columns: ["colour"], values: [.text("blue")]).decode(Colour.self) }.contains("is no Colour"))
+        #expect(message { _ = try ResultRow(columns: ["colour"], values: [.text("blue")]).decode(Colour.self) }.contains("is not a Colour"))
         struct Nested: Decodable { var id: Sample }
         #expect(
             message { _ = try row.decode(Nested.self) }

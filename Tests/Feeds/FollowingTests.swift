@@ -196,7 +196,7 @@ import Testing
         let id = try #require(client.id)
         let early = SlowClient()
         _ = node.subscriptions.subscribe(SubscriptionRequest(.id(id), from: 99), early)
-        #expect("\(try #require(early.end))".contains("not there yet"))
+        #expect("\(try #require(early.end))".contains("does not exist yet"))
         node.time.now = node.time.now + .seconds(1_000)
         node.subscriptions.turn()
         let late = SlowClient()

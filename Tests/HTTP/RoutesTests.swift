@@ -288,7 +288,7 @@ struct RoutesTests {
             ),
             (
                 "transactions", "[\"INSERT\", [2, \"x\"]]", 422,
-                "the body is one statement, where a list of them is expected: put it into one more pair of brackets, "
+                "the body is one statement, but a list of statements is expected: add a pair of brackets, "
                     + "as in [[\"SELECT ?1\", [1]]]"
             ),
             (

@@ -297,7 +297,7 @@ struct TransportTests {
                 #expect(answer.hasPrefix("HTTP/1.1 \(status) "))
                 let text = answer.components(separatedBy: "\r\n\r\n").dropFirst().joined()
                 if status == 413 {
-                    #expect(text == "the request body is larger than the limit of 1000 bytes (api.max_body_bytes); send it in parts")
+                    #expect(text == "the request body is larger than the limit of 1000 bytes (api.max_body_bytes); split the request")
                 }
             }
         }
@@ -310,7 +310,7 @@ struct TransportTests {
             let long = try await send(.post, url + "/v1/transactions", body: "[\"" + String(repeating: "a", count: 100_000) + "\"]")
             #expect(long.status == 413)
             #expect(
-                long.text == "the request body is larger than the limit of 100000 bytes (a quarter of perf.memory_mb); send it in parts")
+                long.text == "the request body is larger than the limit of 100000 bytes (a quarter of perf.memory_mb); split the request")
             // A few letters each: what becomes of them is many times as large.
             let many = try await send(.post, url + "/v1/transactions", body: "[" + String(repeating: "\"a\",", count: 20_000) + "\"a\"]")
             #expect(many.status == 413 && many.text.contains("more than the 2250 statements"))

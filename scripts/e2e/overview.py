@@ -214,7 +214,7 @@ def test_page(workspace: Workspace) -> None:
             look(workspace, page, "troubled")
 
             ash.kill()
-            sees(page, "#stale", "No news from the agent.*What you see is from")
+            sees(page, "#stale", "No response from the agent.*Showing data from")
             sees(page, "#regions", "birch")
             look(workspace, page, "stale")
             ash.start()
@@ -228,7 +228,7 @@ def test_page_with_token(workspace: Workspace) -> None:
     weak = agent.cli("token", "create", "web", "--read", "rows").stdout.strip()
     strong = agent.cli("token", "create", "ops", "--read", "rows", "--administer").stdout.strip()
     with opened(workspace, f"http://127.0.0.1:{agent.api_port}/cluster") as page:
-        sees(page, "#login", "wants a token")
+        sees(page, "#login", "requires a token")
         enter(page, "#token", "wrong")
         press(page, "Enter", 13)
         sees(page, "#refusal", "does not know this token")
@@ -246,7 +246,7 @@ def test_page_with_token(workspace: Workspace) -> None:
         wait_until(lambda: not page.value("window.isOld"), PATIENCE, "the page is loaded again")
         sees(page, "#verdict", "All is well")
         page.value("document.querySelector('#forget').click()")
-        sees(page, "#login", "wants a token")
+        sees(page, "#login", "requires a token")
         check_equal((text(page, "#regions"), page.value("sessionStorage.length")), ("", 0), "what is left")
 
 

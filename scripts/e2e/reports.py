@@ -163,7 +163,7 @@ def test_start_page(workspace):
     """What a browser sees at an agent's address: its routes, and the rows of a query; with a token, that one is wanted."""
     open_agent = workspace.cluster(1)[0]
     closed = Agent(workspace, "closed", lines='[api.authorization]\nbearer-token = "secret"').start()
-    for agent, expected in ((open_agent, ("/v1/transactions", "<th>actor</th>", "<td>alive</td>", "1 rows")), (closed, ("/v1/changes", "wants a token"))):
+    for agent, expected in ((open_agent, ("/v1/transactions", "<th>actor</th>", "<td>alive</td>", "1 rows")), (closed, ("/v1/changes", "requires a token"))):
         profile = workspace.directory / f"profile-{agent.name}"
         dom = run([*browser(), f"--user-data-dir={profile}", "--dump-dom", f"http://127.0.0.1:{agent.api_port}/"], timeout=90).stdout
         for part in expected:

@@ -20,7 +20,9 @@ package struct AgentRequest: Hashable, Sendable {
 
     var target: String { parameters.isEmpty ? path : path + "?" + parameters.joined(separator: "&") }
 
-    static let transactions = "/v1/transactions"
+    /// How much longer than its time limit the client waits for an agent.
+    static let grace = Duration.seconds(5)
+    static let transactions = AgentClientError.transactionsPath
 
     /// - Parameter blobs: the encoding of blobs in both directions, if the agent supports it.
     static func post(

@@ -44,14 +44,14 @@ enum ClusterPage {
               <a href="#rows">Checks</a><a href="#query">Query</a>
             </nav>
             <button id="forget" class="quiet" hidden>Forget token</button>
-            <button id="live" class="quiet" title="Pause or go on" hidden>Live</button>
+            <button id="live" class="quiet" title="Pause or resume" hidden>Live</button>
           </div>
           <p id="stale" role="alert" hidden></p>
         </header>
-        <noscript><p class="card pad">This page needs JavaScript. <code>patina status</code> tells the same.</p></noscript>
+        <noscript><p class="card pad">This page needs JavaScript. <code>patina status</code> shows the same information.</p></noscript>
         <form id="login" class="card pad" hidden>
-          <h1>This agent wants a token</h1>
-          <p class="dim">One that may administer. It stays in this tab, and is sent to this agent alone.</p>
+          <h1>This agent requires a token</h1>
+          <p class="dim">The token needs the administer right. It is kept in this tab and sent only to this agent.</p>
           <label>Token <input id="token" type="password" autocomplete="off" required></label>
           <p id="refusal" class="critical" role="alert"></p>
           <button class="primary">Open</button>
@@ -73,7 +73,7 @@ enum ClusterPage {
           </section>
           <section id="lag">
             <div class="heading">
-              <h2>How long writes take</h2>
+              <h2>Replication lag</h2>
               <div id="quantile" class="choice" role="radiogroup" aria-label="Which writes">
                 <label><input type="radio" name="quantile" value="p50" checked> Median</label>
                 <label><input type="radio" name="quantile" value="p99"> 99th percentile</label>
@@ -90,7 +90,7 @@ enum ClusterPage {
             <div id="subscription-list" class="card"></div>
           </section>
           <section id="rows">
-            <div class="heading"><h2>Waiting and refused rows</h2><p id="rows-note" class="dim"></p></div>
+            <div class="heading"><h2>Deferred and rejected rows</h2><p id="rows-note" class="dim"></p></div>
             <div id="row-list" class="card"></div>
           </section>
           <div class="pair">
@@ -100,7 +100,7 @@ enum ClusterPage {
             </section>
           </div>
           <section id="query">
-            <div class="heading"><h2>Query</h2><p class="dim">Reads this host's database, and writes nothing</p></div>
+            <div class="heading"><h2>Query</h2><p class="dim">Read-only queries on this host's database</p></div>
             <div class="card">
               <form id="ask" class="pad">
                 <textarea id="sql" rows="3" spellcheck="false" autocapitalize="off" aria-label="A query" required
@@ -114,7 +114,7 @@ enum ClusterPage {
               <div id="result"></div>
             </div>
           </section>
-          <footer class="dim">The same in a terminal: <code>patina status</code>. For programs: <code>GET /v1/cluster</code>.</footer>
+          <footer class="dim">In a terminal: <code>patina status</code>. For programs: <code>GET /v1/cluster</code>.</footer>
         </main>
         """#
 }

@@ -19,16 +19,16 @@ enum StartPage {
         #note { margin-left: 1rem; }
         </style>
         <h1>Patina</h1>
-        <p><a href="cluster">The cluster at a glance</a>: hosts, lag, tables and problems.</p>
+        <p><a href="cluster">Cluster overview</a>: hosts, lag, tables and problems.</p>
         <form id="ask">
-        <label>A query <textarea id="sql" rows="3" spellcheck="false">SELECT * FROM __patina_members</textarea></label>
+        <label>Query <textarea id="sql" rows="3" spellcheck="false">SELECT * FROM __patina_members</textarea></label>
         <label id="secret" hidden>Token <input id="token" type="password" autocomplete="off"></label>
         <button>Run</button><span id="note" role="status"></span>
         </form>
         <table id="rows"></table>
         <h2>Routes</h2>
         <table id="routes"></table>
-        <p>The same for programs: <a href="v1/openapi.json">openapi.json</a></p>
+        <p>OpenAPI description: <a href="v1/openapi.json">openapi.json</a></p>
         <script type="module">
         const element = (id) => document.getElementById(id);
         const row = (cells, kind = "td") => {
@@ -51,7 +51,7 @@ enum StartPage {
             const answer = await fetch("v1/queries", { method: "POST", headers, body: JSON.stringify(element("sql").value) });
             if (answer.status === 401) {
               element("secret").hidden = false;
-              note.textContent = "This agent wants a token.";
+              note.textContent = "This agent requires a token.";
               return;
             }
             let count = 0;

@@ -65,7 +65,7 @@ enum OpenAPI {
 
     private static func json(_ operation: Route.Operation, _ need: RoutePermission) -> String {
         var members = [#""summary": "\#(operation.summary)""#]
-        members.append(#""description": "\#(need == .anyToken ? "Any token will do" : "A named token needs the right \(need.rawValue)")""#)
+        members.append(#""description": "\#(need == .anyToken ? "Accepts any token" : "A named token needs the right \(need.rawValue)")""#)
         if !operation.parameters.isEmpty {
             members.append("\"parameters\": [\(operation.parameters.map { "\n          " + $0.json }.joined(separator: ","))\n        ]")
         }
@@ -80,7 +80,7 @@ enum OpenAPI {
           "openapi": "3.1.0",
           "info": {
             "title": "Patina", "version": "1",
-            "description": "A SQLite database that is the same on every node. Rows and changes come as lines, each a JSON value of its own."
+            "description": "A SQLite database that is the same on every node. Rows and changes are streamed as one JSON value per line."
           },
           "security": [{}, { "token": [] }],
         """#
@@ -108,7 +108,7 @@ enum OpenAPI {
             "headers": { "ErrorCode": {
               "description": "Present when the response reports an error", "schema": { "$ref": "#/components/schemas/ErrorCode" } } },
             "responses": {
-              "Transaction": { \#(errorHeader), "description": "What each statement did, or the error that took everything back",
+              "Transaction": { \#(errorHeader), "description": "The result of each statement, or the error that caused a rollback",
                 "content": { "application/json": {
                 "schema": { "type": "object", "required": ["results", "time", "version", "actor_id"], "properties": {
                   "results": { "type": "array", "items": { "type": "object", "properties": {
@@ -118,19 +118,19 @@ enum OpenAPI {
                   "time": { "type": "number" }, "version": { "type": ["integer", "null"] }, "actor_id": { "type": "string" },
                   "repeated": { "type": "boolean" }, "code": { "type": "string" },
                   "durable": { "type": "object", "required": ["enough", "has", "missing"] } } } } } },
-              "Lines": { "description": "A JSON value a line" },
-              "Counts": { "description": "All rows together, and the names that are no table", "content": { "application/json": {
+              "Lines": { "description": "One JSON value per line" },
+              "Counts": { "description": "The total row count, and the names of unknown tables", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["total_row_count", "invalid_tables"], "properties": {
                   "total_row_count": { "type": "integer" }, "invalid_tables": { "type": "array", "items": { "type": "string" } } } } } } },
               "Health": { \#(errorHeader),
-                "description": "Numbers about the node", "content": { "application/json": { "schema": { "type": "object" } } } },
+                "description": "Statistics of the node", "content": { "application/json": { "schema": { "type": "object" } } } },
               "Ready": { \#(errorHeader), "description": "True or false", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["ready"], "properties": { "ready": { "type": "boolean" } } } } } },
               "Cluster": { "description": "The cluster as this node sees it", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["time", "self", "health", "attention", "hosts"] } } } },
-              "Refused": { \#(errorHeader), "description": "The request cannot be carried out as it is; the body says why" },
-              "Failed": { \#(errorHeader), "description": "A parameter does not fit, or the storage failed; the body says why" },
-              "Later": { \#(errorHeader), "description": "Too much at once, or not now: another try may work" }
+              "Refused": { \#(errorHeader), "description": "The request is invalid; the body gives the reason" },
+              "Failed": { \#(errorHeader), "description": "A parameter is invalid, or the storage failed; the body gives the reason" },
+              "Later": { \#(errorHeader), "description": "The agent is overloaded or unavailable; try again later" }
             }
           }
         """#

@@ -32,9 +32,9 @@ public struct ServerNames: Sendable {
         let name = Self.folded(Self.withoutPort(given))
         guard !Self.isLocal(name), !names.contains(name), identity?.names(name) != true else { return nil }
         let text = """
-            this agent is not called '\(given.prefix(255))'. If that is the name of a proxy before it, add it to \(setting), or have the \
-            proxy send 'Host: localhost'. Without a token, an agent on loopback answers to IP addresses, names without a dot and its \
-            host's name alone, because pages of strangers reach it under names of theirs.
+            this agent does not answer to the host name '\(given.prefix(255))'. If a proxy in front of the agent has that name, add it \
+            to \(setting), or make the proxy send 'Host: localhost'. To prevent DNS rebinding, an agent on loopback without a token \
+            accepts only IP addresses, names without a dot and its own host name.
 
             """
         return Response(status: 421, contentType: "text/plain; charset=utf-8", body: Array(text.utf8)).withErrorCode()

@@ -225,7 +225,7 @@ public final class WebServer: SocketConnection.Owner, @unchecked Sendable {
         if let lastTrouble, now - lastTrouble < Self.troublePause { return }
         lastTrouble = now
         logger.warning(
-            "out of file descriptors; connections are turned away, idle ones first: raise the limit on open files (ulimit -n)",
+            "out of file descriptors; closing connections, idle ones first: raise the limit on open files (ulimit -n)",
             metadata: ["address": address, "reason": error.reason])
     }
 

@@ -49,7 +49,7 @@ import Testing
             for _ in 0..<4 { waiting.append(try Sockets.startConnecting(to: other)) }
             try await client.connect(to: [.plain(other), .plain(address)], timeout: .seconds(3))
             await #expect { try await client.connect(to: [.plain(other)], timeout: .milliseconds(50)) } throws: {
-                "\($0)".contains("nobody accepted the connection")
+                "\($0)".contains("connection attempt timed out")
             }
         }
     }

@@ -48,7 +48,7 @@ import Testing
         let certificates = try await TestCertificates()
         try await withServer(identity: try certificates.identity()) { address in
             let answer = try await curl(["http://\(address)/"] + Self.format)
-            #expect(answer == "this port speaks HTTPS: the address begins with https:// 1.1 400")
+            #expect(answer == "this port speaks HTTPS: use a URL that begins with https:// 1.1 400")
             let descriptor = try Sockets.connect(to: address, timeout: .seconds(60))
             defer { close(descriptor) }
             #expect(send(descriptor, [UInt8](repeating: 0, count: 100), 100, CInt(MSG_NOSIGNAL)) == 100)

@@ -126,7 +126,7 @@ import Testing
                 Issue.record("the client is not told")
                 continue
             }
-            #expect(reason.hasPrefix("the other side refused: "))
+            #expect(reason.hasPrefix("the peer refused: "))
         }
     }
 

@@ -121,7 +121,7 @@ def test_a_key_runs_once(agent: Any, connect: Connect) -> None:
     again = connect(agent).execute(insert, key="first")
     assert (first.repeated, again.repeated) == (False, True)
     assert (again.rows, again.version) == (first.rows, first.version) == ([(1,)], 1)
-    with pytest.raises(RequestFailed, match="take a new key") as other:
+    with pytest.raises(RequestFailed, match="use a new key") as other:
         connect(agent).execute("DELETE FROM rows", key="first")
     assert other.value.status == 422
 
@@ -166,7 +166,7 @@ def test_other_nodes(workspace: Any, connect: Connect) -> None:
     nothing = client.execute("DELETE FROM rows WHERE id = 3")
     assert reader.query("SELECT id FROM rows", after=first).all() == [(1,), (2,)]
     assert client.query("SELECT id FROM rows", after=[first, second, nothing]).all() == [(1,), (2,)]
-    with pytest.raises(Unavailable, match="has not arrived"):
+    with pytest.raises(Unavailable, match="have not reached"):
         connect(other, timeout=0.1).query("SELECT 1", after=replace(first, version=1000)).all()
     assert first.durable is None
     assert client.execute("DELETE FROM rows", wait="all").durable == Durable(True, (second.actor,), ())

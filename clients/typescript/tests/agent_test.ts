@@ -261,6 +261,6 @@ Deno.test("all changes, after a crash and in another run too", async () => {
   await rejects(client.changes({ after: 5 }).next(), { name: "LostError" });
   const anew = client.changes({ after: 5, restart: true });
   const event = (await anew.next()).value!;
-  ok(event.type === "begin" && event.reason?.startsWith("the changes behind 5 are not there any more"), JSON.stringify(event));
+  ok(event.type === "begin" && event.reason?.startsWith("the changes after 5 are no longer available"), JSON.stringify(event));
   await anew.return();
 });

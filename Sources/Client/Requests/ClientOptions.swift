@@ -40,7 +40,7 @@ extension ExecuteOptions {
         let year = Duration.seconds(365 * 86_400)
         let waiting = wait == nil ? .zero : waitTimeout ?? .seconds(10)
         let running = timeout.map { $0 == .zero ? usual : min($0, year) * statements } ?? usual
-        return max(usual, min(running + min(waiting, year), year) + AgentClient.grace)
+        return max(usual, min(running + min(waiting, year), year) + AgentRequest.grace)
     }
 
     func check() throws(AgentClientError) {

@@ -4,9 +4,6 @@ import PatinaWeb
 
 /// Sends single attempts, and retries reads.
 extension AgentClient {
-    /// How much longer than its time limit the client waits for an agent.
-    static let grace = Duration.seconds(5)
-
     /// The connection pool of all clients in the process.
     private static let connections = AsyncHTTPClient()
 

@@ -63,7 +63,7 @@ public struct RowQuery: AsyncSequence, Sendable {
     /// How long the agent may be silent. It may first wait for `after` for as long as it may take for a row.
     private var timeLimit: Duration {
         guard let timeout, timeout > .zero else { return client.timeout }
-        return timeout * (after.isEmpty ? 1 : 2) + AgentClient.grace
+        return timeout * (after.isEmpty ? 1 : 2) + AgentRequest.grace
     }
 
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {

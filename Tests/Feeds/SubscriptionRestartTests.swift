@@ -5,7 +5,7 @@ import RandomQueries
 import Testing
 
 /// Clients that cannot ask again, as a browser's `EventSource`: they go on where they were, or begin anew.
-@Suite struct BeginningAnewTests {
+@Suite struct SubscriptionRestartTests {
     private static let query = Statement("SELECT id, v FROM t")
 
     /// Follows `query`, makes changes, and comes back behind one of them.
@@ -57,7 +57,7 @@ import Testing
     func refused() throws {
         let unknown = try comeBack(behind: 2, changes: 3, isForgotten: true, otherwise: nil)
         #expect("\(try #require(unknown.refusal))".contains("could not find"))
-        #expect("\(try #require(try comeBack(behind: 9, changes: 3, otherwise: nil).end))".contains("not there yet"))
+        #expect("\(try #require(try comeBack(behind: 9, changes: 3, otherwise: nil).end))".contains("does not exist yet"))
         #expect("\(try #require(try comeBack(behind: 1, changes: 40, otherwise: nil, history: 4).end))".contains("deleted older changes"))
     }
 }

@@ -134,10 +134,3 @@ extension QueryPlan {
         }
     }
 }
-
-/// A plan's subscriptions, indexed by the value that a changed row must have to affect them.
-struct RoutedSubscriptions {
-    var byValue: [RoutingValue: [Subscription]] = [:]
-    /// Those whose value cannot be used for routing.
-    var others: [Subscription] = []
-}

@@ -38,7 +38,7 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
             status == 200
                 ? "\(request): the query failed after its first rows: \(reason)"
                 : "\(request): \(status), \(reason.isEmpty ? "no reason given" : reason)\(Self.advice(status))"
-        case .lost(let request, let reason) where request.hasSuffix(AgentRequest.transactions):
+        case .lost(let request, let reason) where request.hasSuffix(Self.transactionsPath):
             "\(request): the transaction is committed, but its rows are gone: \(reason). Do not send it again: read them from the table"
         case .lost(let request, let reason):
             "\(request): the stream cannot resume: \(reason). Start a new one, or pass `restart: true`"
@@ -112,4 +112,9 @@ extension HTTPClientError {
         guard case .refused(let reason) = self, !mayFollowRequest else { return false }
         return !["terminated", "pull function", "push function"].contains { reason.contains($0) }
     }
+}
+
+extension AgentClientError {
+    /// The only request whose outcome matters when its response is lost.
+    static let transactionsPath = "/v1/transactions"
 }

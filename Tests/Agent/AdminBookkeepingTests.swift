@@ -123,7 +123,7 @@ struct AdminBookkeepingTests {
     func reconcile(believesMore: Bool) async throws {
         try await withNode { node, client, _ throws in
             if believesMore {
-                await node.ask { $0.storeChanged([.completed(Self.ghost, versions: 2...3)]) }
+                await node.ask { $0.storeUpdated(StoreUpdate(changes: [.completed(Self.ghost, versions: 2...3)])) }
             } else {
                 _ = try await node.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
                     try store.apply([], [EmptyVersions(actor: Self.ghost, versions: 2...3)])

@@ -4,7 +4,7 @@
 import PatinaFeeds
 import Testing
 
-@Suite struct TurnRestTests {
+@Suite struct TurnPauseTests {
     @Test("turn rest: twice as long as the evaluation, within bounds, however few the commits are")
     func evaluation() {
         let rests = [10, 1_000, 50_000].map { TurnPause.after(evaluating: .microseconds($0), notifying: .zero, commits: 1) }

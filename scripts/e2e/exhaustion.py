@@ -77,7 +77,7 @@ def test_everything_at_once(workspace):
     for _ in range(300):
         with contextlib.suppress(OSError):
             held.append(socket.create_connection(("127.0.0.1", agent.api_port), timeout=1))
-    wait_until(lambda: "connections are turned away" in agent.log_text(), 10, "the log says that connections are turned away")
+    wait_until(lambda: "out of file descriptors" in agent.log_text(), 10, "the log says that connections are turned away")
     most, slowest, deadline = 0, 0, time.monotonic() + 20
     while time.monotonic() < deadline:
         began = time.monotonic()

@@ -149,7 +149,7 @@ def test_idle_connections_give_way(workspace: Workspace) -> None:
     follower = Follower(loop, agent, "/v1/subscriptions", "SELECT id FROM docs")
     loop.run(10, lambda: follower.count("eoq"))
     held = [socket.create_connection(("127.0.0.1", agent.api_port), timeout=10) for _ in range(130)]
-    wait_until(lambda: "connections are turned away" in agent.log_text(), 10, "all descriptors are taken")
+    wait_until(lambda: "out of file descriptors" in agent.log_text(), 10, "all descriptors are taken")
 
     def is_served() -> bool:
         with contextlib.suppress(OSError, http.client.HTTPException):

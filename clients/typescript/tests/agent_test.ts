@@ -148,7 +148,7 @@ Deno.test("what one node writes is read at another, and is safe there", async ()
   equal(await reader.query("SELECT id FROM notes", [], { after: first }).all(), [{ id: 1 }, { id: 2 }]);
   equal(await writer.query("SELECT id FROM notes", [], { after: [first, second, nothing] }).all(), [{ id: 1 }, { id: 2 }]);
   const later = { ...first, version: 1_000 };
-  await rejects(reader.query("SELECT 1", [], { after: later, timeoutSeconds: 0.1 }).all(), /503, .*has not arrived/);
+  await rejects(reader.query("SELECT 1", [], { after: later, timeoutSeconds: 0.1 }).all(), /503, .*have not reached/);
   equal((await writer.execute("DELETE FROM notes", [], { wait: "all" })).durable, { enough: true, has: [second.actor], missing: [] });
   await other.kill();
   const alone = await writer.execute("INSERT INTO notes (id) VALUES (3)", [], { wait: 1, waitTimeoutSeconds: 0.1 });

@@ -101,7 +101,7 @@ def test_time_outs_hold(stage: Stage, connect: Connect, monkeypatch: pytest.Monk
     hanging = stage(Call.hang)
     client = connect(hanging, timeout=0.1)
     for ask in (client.query("SELECT 1").all, client.ready, client.health, client.table_stats):
-        with pytest.raises(ConnectionFailed, match="nothing came"):
+        with pytest.raises(ConnectionFailed, match="no data arrived"):
             ask()
     wait_until(lambda: len(hanging.calls) >= 4, PATIENCE, "all have come")
     assert len(hanging.calls) == 4
@@ -194,7 +194,7 @@ def test_an_agent_that_hangs_is_told_broken_and_back(agent: Any, caplog: pytest.
         agent.process.send_signal(signal.SIGCONT)
         client.execute("INSERT INTO rows (id) VALUES (7)")
         assert (events.get(PATIENCE), events.broken) == (Change("insert", 1, (7,)), None)
-    assert ("nothing came for 3 seconds" in str(told[0]), told[1]) == (True, "back")
+    assert ("no data arrived for 3 seconds" in str(told[0]), told[1]) == (True, "back")
     # On a busy machine it may break once more.
     assert [record.levelname for record in caplog.records[:2]] == ["WARNING", "INFO"]
 

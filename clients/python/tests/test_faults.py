@@ -339,7 +339,7 @@ asyncio.run(main())
 
 @pytest.mark.parametrize("address", ["127.0.0.1:8080", "localhost:8080", "ftp://agent", "http://", "me:secret@agent", "http://agent:port"])
 def test_a_url_that_is_none(address: str) -> None:
-    with pytest.raises(ValueError, match="write http://") as caught:
+    with pytest.raises(ValueError, match="use http://") as caught:
         Client(address)
     assert "secret" not in str(caught.value)
 
@@ -361,7 +361,8 @@ def test_a_password_in_the_url_is_not_shown(common: Any, connect: Connect) -> No
 def test_the_readme_installs_from_the_repository() -> None:
     """Anybody may take the name at PyPI."""
     folder = Path(patina_client.__file__).parents[2]
-    assert set(re.findall(r"pip install ([^\s`]+)", (folder / "README.md").read_text())) == {"./clients/python", "dist/patina_client-*.whl"}
+    sources = {"./clients/python", '"git+REPOSITORY_URL#subdirectory=clients/python"', "dist/patina_client-*.whl"}
+    assert set(re.findall(r"pip install ([^\s`]+)", (folder / "README.md").read_text())) == sources
 
 
 def test_clients_do_not_come_back_together() -> None:

@@ -103,7 +103,7 @@ def test_only() -> None:
 
 
 def test_columns_of_one_name() -> None:
-    with pytest.raises(ValueError, match="name them apart with AS"):
+    with pytest.raises(ValueError, match="rename one with AS"):
         as_objects(dict)(("id", "id"))
 
 

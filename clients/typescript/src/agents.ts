@@ -1,10 +1,10 @@
 import { PatinaError } from "./errors.ts";
 import { toBase64 } from "./base64.ts";
 
-/** Requests that wait at one gate, at most. */
+/** The most requests that may wait at one gate. */
 export const mostWaiting = 100_000;
 
-/** Lets a number of requests through at once; the others wait, and come in their order. */
+/** A FIFO semaphore that limits concurrent requests. */
 export class Gate {
   #free: number;
   readonly #waiting = new Set<() => void>();
@@ -13,16 +13,18 @@ export class Gate {
     this.#free = places;
   }
 
-  /** False when there is no place now. */
+  /** Returns false if no slot is free. */
   enter(): boolean {
     if (this.#free < 1) return false;
     this.#free -= 1;
     return true;
   }
 
-  /** `admit` is called with a place, unless what is returned was called before. */
+  /** Calls `admit` when a slot is free. The returned function cancels the wait. */
   queue(admit: () => void): () => void {
-    if (this.#waiting.size >= mostWaiting) throw new PatinaError(`${mostWaiting} requests wait already: await some before making more`);
+    if (this.#waiting.size >= mostWaiting) {
+      throw new PatinaError(`${mostWaiting} requests are already queued: await some before making more`);
+    }
     this.#waiting.add(admit);
     return () => void this.#waiting.delete(admit);
   }
@@ -36,20 +38,20 @@ export class Gate {
   }
 }
 
-/** An agent, and what the client has learnt of it. */
+/** An agent, and what the client has learned about it. */
 export class Agent {
   readonly url: URL;
-  /** For a proxy: the header that the name and password of the URL make. */
+  /** The Basic authorization header from the URL's user name and password, for a proxy. */
   readonly basic?: string;
   readonly gates: Record<"read" | "write" | "status", Gate>;
-  /** When the head of an answer came last, by `now`. */
+  /** When response headers last arrived, on the clock of `now`. */
   answeredAt = -Infinity;
-  /** Whether it takes statements with `args` and `many`; undefined until one was sent. */
+  /** Whether it accepts statements with `args` and `many`. Undefined until one has been sent. */
   takesCompact?: boolean;
 
   constructor(given: string | URL, maxRequests: number) {
     const page = globalThis.location?.href;
-    // A page would take `host:8080` for a path of its own.
+    // A browser would take `host:8080` for a relative path.
     const url = URL.canParse(`${given}`, page) && !/^[\w.-]+:\d+(\/|$)/.test(`${given}`) ? new URL(given, page) : undefined;
     if (url?.protocol !== "http:" && url?.protocol !== "https:") {
       throw new PatinaError(`url is ${`${given}`.replace(/[^/]*@/, "")}, but must be like http://127.0.0.1:8080`);
@@ -67,7 +69,7 @@ export class Agent {
         "";
     if (!url.pathname.endsWith("/")) url.pathname += "/";
     this.url = url;
-    // An agent tells four at once how it is. One place is left for the question whether it is there.
+    // An agent serves four status requests at once. One slot is left for the liveness probe.
     this.gates = { read: new Gate(maxRequests), write: new Gate(maxRequests), status: new Gate(3) };
   }
 }
@@ -82,7 +84,7 @@ export class Agents {
     if (this.all.length === 0) throw new PatinaError("url is an empty list, but must name an agent, like http://127.0.0.1:8080");
   }
 
-  /** Those that failed stand last. So the client stays with one, where it reads what it has written. */
+  /** Agents that failed come last. So the client stays with one agent and reads its own writes. */
   get inOrder(): readonly Agent[] {
     return this.#inOrder;
   }

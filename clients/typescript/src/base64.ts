@@ -1,4 +1,4 @@
-// Newer platforms have this built in, Node 20 has its Buffer, and older browsers only strings of bytes.
+// Newer platforms have base64 built in, Node 20 has Buffer, and older browsers have only binary strings.
 
 interface NodeBuffer {
   from(text: string, encoding: "base64"): Uint8Array;
@@ -7,7 +7,7 @@ interface NodeBuffer {
 
 const { Buffer: nodeBuffer } = globalThis as { Buffer?: NodeBuffer };
 
-/** Arguments of one call, far below what a stack takes. */
+/** The number of arguments per call, far below the stack's limit. */
 const piece = 8_192;
 
 export function toBase64(bytes: Uint8Array): string {

@@ -5,13 +5,13 @@ import type { Line } from "./lines.ts";
 import type { Call } from "./transport.ts";
 import { type Cell, decodeCell, decodeCells, type Row, type Value } from "./values.ts";
 
-/** Which row of a table was written or deleted, by its primary key. */
+/** The primary key of a row that was written or deleted. */
 export type UpdateEvent =
-  /** From here on all is told. Read the table now: what was changed before is not told, and neither what was during a break. */
+  /** The stream is complete from here on. Read the table now, because changes made earlier or while disconnected are not sent. */
   | { type: "begin"; reason?: string }
   | { type: "update" | "delete"; key: Value[] };
 
-/** Keys have no history, so that each connection begins anew. */
+/** Table updates have no history, so each connection starts over. */
 export class UpdateFeed implements Feed<UpdateEvent> {
   readonly history = "none";
   readonly hasPlace = false;
@@ -40,18 +40,18 @@ export class UpdateFeed implements Feed<UpdateEvent> {
 }
 
 export interface ChangesOptions extends FollowOptions {
-  /** Go on behind this change: the `id` of the last event that was dealt with. */
+  /** Resume after this change: the `id` of the last event that was processed. */
   after?: number;
-  /** Of these tables alone. An empty list is all of them. */
+  /** Only changes to these tables. An empty list means all tables. */
   tables?: string[];
 }
 
-/** What happened to any row of any table. To go on later, keep the `id` of the last event. */
+/** An event of the change feed. To resume later, keep the `id` of the last event. */
 export type ChangeEvent =
-  /** From here on all is told. Read the tables now: what was changed before is not told. */
+  /** The feed is complete from here on. Read the tables now, because earlier changes are not sent. */
   | { type: "begin"; id: number; reason?: string }
   | RowChange
-  /** Changes of these tables are not there any more: read them again. */
+  /** Changes to these tables are no longer available. Read the tables again. */
   | { type: "missing"; id: number; tables: string[] };
 
 export interface RowChange {
@@ -65,12 +65,12 @@ export interface RowChange {
   old: Row | null;
   /** Null for a delete. */
   new: Row | null;
-  /** The node that made the change, and the version that it gave it. */
+  /** The node that made the change, and its version number there. */
   actor?: string;
   version?: number;
 }
 
-/** A change as it travels. */
+/** A change in its wire format. */
 interface ChangeLine extends Omit<RowChange, "key" | "old" | "new"> {
   key: Cell[];
   old: Record<string, Cell> | null;
@@ -100,7 +100,7 @@ export class ChangeFeed implements Feed<ChangeEvent> {
     const { code } = error;
     const { isAgents = false } = factsOf(error);
     if (!this.hasPlace || error.status !== 400) return false;
-    // Former agents have no codes.
+    // Older agents send no code.
     return code === undefined ? isAgents && !error.reason.startsWith("no such table") : code === "history_lost";
   }
 
@@ -109,7 +109,7 @@ export class ChangeFeed implements Feed<ChangeEvent> {
     if (line.position !== undefined) {
       const isFirst = this.#after === undefined;
       this.#after = line.position;
-      // An agent repeats the place where it was asked to go on, and says where it is when there was nothing to tell for long.
+      // An agent repeats the position at which it resumed, and reports its position after a long idle time.
       if (!isFirst) return;
       return { type: "begin", id: line.position, ...(this.#reason !== undefined && { reason: this.#reason }) };
     }

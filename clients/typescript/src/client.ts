@@ -15,56 +15,56 @@ import { type Adapter, objectShape, type ParameterValues, type Row, type Stateme
 import { Writer } from "./write.ts";
 
 export interface ExecuteOptions extends RequestOptions {
-  /** How long each statement may take. Without a limit if left out, as long as the agent says that it is there. */
+  /** The time limit for each statement. By default there is none, and the client waits as long as the agent passes liveness probes. */
   timeoutSeconds?: number;
   /**
-   * Another one for each transaction: under the same key it runs once, also when the program does the same again later. An agent knows
-   * only the keys that it was sent, so such a transaction goes to the first agent of a list and to no other.
+   * An idempotency key, unique to this transaction. The transaction runs only once, even if the program sends it again later. Only the
+   * agent that received a key knows it, so such a transaction goes only to the first agent of a list.
    */
   key?: string;
-  /** How many other nodes, of all or of this region, shall have it on their disks first. `durable` says who has it. */
+  /** How many other nodes, in total or in this region, must store it on disk first. `durable` reports which did. */
   wait?: number | "all" | `region:${number | "all"}`;
-  /** After so long the result comes anyway: 10 if left out. */
+  /** After this long, the result is returned without enough confirmations. The default is 10. */
   waitTimeoutSeconds?: number;
 }
 
 export interface QueryOptions extends RequestOptions {
-  /** How long the agent may take for one row: 60 if left out, 0 is without a limit. */
+  /** How long the agent may take to produce one row. The default is 60, and 0 means no limit. */
   timeoutSeconds?: number;
-  /** Results of transactions that ran at other nodes: the query waits until these have arrived. */
+  /** Results of transactions that ran on other nodes. The query waits until they have been replicated to this one. */
   after?: Version | readonly Version[];
 }
 
-/** How an agent is. */
+/** An agent's health. */
 export interface Health {
-  /** Versions that are known of and not here. */
+  /** The number of known versions that this node lacks. */
   gaps: number;
-  /** Members alive, this one included. */
+  /** The number of live members, including this one. */
   members: number;
-  /** Seconds that the changes of other nodes took to get here, 99 of 100 of them. */
+  /** The 99th percentile of replication lag, in seconds. */
   p99Lag: number;
-  /** Changes that wait for the database. */
+  /** The number of changes queued for the database. */
   queueSize: number;
-  /** Values and rows of other nodes that no table here takes. */
+  /** The number of replicated values and rows that no local table accepts. */
   unapplied: number;
-  /** Versions that wait for a table or column. */
+  /** The number of versions deferred until a table or column exists. */
   waitingForSchema: number;
 }
 
-/** What an agent takes for `timeoutSeconds` of a query, and for `waitTimeoutSeconds`, when they are left out. */
+/** The agent's defaults for a query's `timeoutSeconds` and for `waitTimeoutSeconds`. */
 const usualSeconds = { query: 60, wait: 10 };
 
-/** The HTTP API of an agent, or of one of several. It keeps no connection but those of its streams. */
+/** A client for the HTTP API of one or more agents. It holds no connections other than those of its streams. */
 export class Client {
   readonly #transport: Transport;
   readonly #writer: Writer;
   readonly #adapters: readonly Adapter[];
   readonly #live = new LiveResults();
   readonly #streams = new Set<{ close(): void }>();
-  /** Calls of `close`. Streams that have not begun are in no list, so that those which never do are not kept. */
+  /** Counts calls of `close`. Streams that have not started are not listed anywhere, so that unused ones can be collected. */
   #closings = 0;
 
-  /** Throws a `PatinaError` for a URL, a token or a number that cannot be right. */
+  /** Throws a `PatinaError` for an invalid URL, token or number. */
   constructor(options: ClientSettings) {
     this.#transport = new Transport(options);
     this.#writer = new Writer(this.#transport);
@@ -72,10 +72,10 @@ export class Client {
   }
 
   /**
-   * Runs one statement, or several in one transaction: all or none.
+   * Runs one statement, or several as one atomic transaction.
    *
-   * It is sent again when the connection breaks or the agent has too much to do, and runs once only. After an `OutcomeUnknownError` nobody
-   * knows whether it was committed; after any other `PatinaError` it was not.
+   * It is retried if the connection breaks or the agent is overloaded, and runs only once. After an `OutcomeUnknownError` it may or may not
+   * be committed. After any other `PatinaError` it is not.
    */
   execute<T = Row>(sql: string, parameters?: ParameterValues, options?: ExecuteOptions & RowOptions<T>): Promise<TransactionResult<T>>;
   execute<T = Row>(statements: readonly Statement[], options?: ExecuteOptions & RowOptions<T>): Promise<TransactionResult<T>>;
@@ -86,7 +86,7 @@ export class Client {
   ): Promise<TransactionResult<T>> {
     const isOne = typeof what === "string";
     const statements: readonly Statement[] = isOne ? [[what, second as ParameterValues | undefined]] : what;
-    // Without types a list is easily called like one statement. To pass over its options would pass over its key.
+    // Without type checking, a list is easily passed like one statement. Ignoring its options would ignore its key.
     if (!isOne && (Array.isArray(second) || third !== undefined) && Object.keys(second ?? {}).length > 0) {
       throw new PatinaError("there are parameters, but each statement of a list has its own: execute([[sql, parameters], …], options)");
     }
@@ -95,7 +95,7 @@ export class Client {
     return await this.#transact(transactionBody(statements, this.#adapters), texts.length, (index) => texts[index], options);
   }
 
-  /** Runs a statement once for each of the rows, in one transaction as `execute` does. Without a row nothing is sent. */
+  /** Runs a statement once per row, in one transaction like `execute`. With no rows, nothing is sent. */
   async executeMany<T = Row>(
     sql: string,
     rows: Iterable<ParameterValues>,
@@ -106,14 +106,14 @@ export class Client {
     return await this.#transact(manyBody(sql, all, this.#adapters), all.length, () => sql, options);
   }
 
-  /** Asks for rows. `T` is what the program knows of them: only the option `row` checks it. */
+  /** Runs a query. `T` is not checked unless the `row` option is given. */
   query<T = Row>(sql: string, parameters?: ParameterValues, options: QueryOptions & RowOptions<T> = {}): Query<T> {
     const { timeoutSeconds, after } = options;
     const body = statementBody([sql, parameters], this.#adapters);
     const versions = after && [after].flat().filter((each) => each.version !== null).map((each) => `${each.actor}:${each.version}`).join();
     const query = { timeout: timeoutSeconds, after: versions || undefined, blobs: "base64" };
     const seconds = timeoutSeconds ?? usualSeconds.query;
-    // The agent waits so long for the versions, and then as long for a row.
+    // The agent may wait this long for the versions, and as long again for a row.
     const patience = seconds > 0 ? seconds * (versions ? 2 : 1) + this.#transport.graceSeconds : undefined;
     const ask: Ask = (signal, take) =>
       read(this.#transport, { method: "POST", path: "v1/queries", query, body, signal, gate: "read", patience }, seconds || Infinity, take);
@@ -121,9 +121,9 @@ export class Client {
   }
 
   /**
-   * The rows of a query, and then every change of them, wherever in the cluster it is made.
+   * Streams the rows of a query, and then every change to them from anywhere in the cluster.
    *
-   * After a break it goes on where it was. When the agent cannot do that, there is a `LostError`, or with `restart: true` a new `begin`.
+   * It resumes after a disconnect. If the agent cannot resume, it throws a `LostError`, or with `restart: true` sends a new `begin`.
    */
   subscribe<T = Row>(sql: string, parameters?: ParameterValues, options: FollowOptions & RowOptions<T> = {}): Stream<SubscriptionEvent<T>> {
     return this.#stream(options, () => {
@@ -133,9 +133,9 @@ export class Client {
   }
 
   /**
-   * The rows of a query as an array, and a new array whenever they change. Rows that come later stand at the end, whatever ORDER BY says.
+   * Yields the rows of a query as an array, and a new array whenever they change. New rows are appended, regardless of ORDER BY.
    *
-   * It begins anew by itself when it has to. Equal queries share one connection, and the objects of their rows.
+   * It restarts by itself when necessary. Identical queries share one connection and their row objects.
    */
   live<T = Row>(sql: string, parameters?: ParameterValues, options: StreamOptions & RowOptions<T> = {}): Stream<T[]> {
     return this.#stream(options, () => {
@@ -149,15 +149,15 @@ export class Client {
     });
   }
 
-  /** Which rows of a table change, without their values. After a break there is another `begin`: read the table again. */
+  /** Streams the keys of a table's changed rows. After a disconnect there is another `begin`: read the table again. */
   updates(table: string, options: StreamOptions = {}): Stream<UpdateEvent> {
     return this.#stream(options, () => (signal) => follow(this.#transport, new UpdateFeed(table), { ...options, signal, restart: true }));
   }
 
   /**
-   * Every change of every row, with its values before and after. Goes on after a break, and in a later run with `after`.
+   * Streams every row change, with old and new values. It resumes after a disconnect, and in a later process with `after`.
    *
-   * Ids are those of one agent, so of a list it follows the first.
+   * Ids are specific to one agent, so it uses only the first agent of a list.
    */
   changes(options: ChangesOptions = {}): Stream<ChangeEvent> {
     return this.#stream(options, () => {
@@ -166,18 +166,18 @@ export class Client {
     });
   }
 
-  /** Closes the streams that were made so far, which ends their loops. Requests go on to their end. */
+  /** Closes all streams created so far, which ends their loops. Requests in progress run to completion. */
   close(): void {
     this.#closings += 1;
     for (const stream of [...this.#streams]) stream.close();
   }
 
-  /** The JSON of a statement, which is the same for equal ones: a key for caches. Throws for a parameter that cannot be stored. */
+  /** Returns the JSON of a statement, which can serve as a cache key. Throws for a parameter that cannot be stored. */
   encode(sql: string, parameters?: ParameterValues): string {
     return encodeStatement([sql, parameters], this.#adapters);
   }
 
-  /** How the agent is. Throws when it does not answer within `graceSeconds`, or is ending. */
+  /** Returns the agent's health. Throws if it does not respond within `graceSeconds`, or is shutting down. */
   async health(options: RequestOptions = {}): Promise<Health> {
     const { response } = await this.#status<HealthAnswer>("v1/health", "response", options);
     return {
@@ -190,7 +190,7 @@ export class Client {
     };
   }
 
-  /** False while the agent catches up after its start, has too much to do, or ends. Throws when it does not answer. */
+  /** Returns false while the agent is catching up after a start, overloaded or shutting down. Throws if it does not respond. */
   async ready(options: RequestOptions = {}): Promise<boolean> {
     try {
       return (await this.#status<{ ready: boolean }>("v1/ready", "ready", options)).ready;
@@ -200,7 +200,7 @@ export class Client {
     }
   }
 
-  /** How many rows these tables have together, and which of them do not exist. */
+  /** Returns the total row count of these tables, and the names of those that do not exist. */
   async tableStats(
     tables: readonly string[],
     { signal }: RequestOptions = {},
@@ -224,13 +224,13 @@ export class Client {
     return resultOf(await this.#writer.write(call, key), sqlOf, row);
   }
 
-  /** One round only: the question is how it is now. */
+  /** Tries each agent only once, because the caller wants the current state. */
   #status<T>(path: string, member: keyof T & string, { signal }: RequestOptions): Promise<T> {
     const call: Call = { method: "GET", path, signal, gate: "status", patience: this.#transport.graceSeconds };
     return read(this.#transport, call, 0, (exchange) => json<T>(exchange, member));
   }
 
-  /** @param prepare Takes the program's values as they are now. What it throws is thrown by the loop. */
+  /** @param prepare Captures the program's current values. Its errors are thrown by the loop. */
   #stream<E>({ signal }: StreamOptions, prepare: () => Open<E>): Stream<E> {
     const closings = this.#closings;
     let open: Open<E>;

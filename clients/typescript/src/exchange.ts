@@ -3,10 +3,10 @@ import { describe, noAnswer } from "./failure.ts";
 import { type Line, parseLines } from "./lines.ts";
 import { after, nothing, now, onAbort } from "./signals.ts";
 
-/** How long to wait: seconds (`Infinity`: for ever), or as long as the agent says that it is there when it is asked. */
+/** How long to wait: a number of seconds (`Infinity` for no limit), or as long as the agent passes liveness probes. */
 export type Patience = number | { everySeconds: number; isThere(): Promise<boolean> };
 
-/** One request and its answer. Every wait for it has a limit and ends when it is closed, whatever `fetch` does. */
+/** One request and its response. Every wait has a time limit and ends on `close`, regardless of what `fetch` does. */
 export class Exchange {
   response!: Response;
   readonly #controller = new AbortController();
@@ -15,7 +15,7 @@ export class Exchange {
   #reader?: ReadableStreamDefaultReader<Uint8Array>;
   #end?: { reason: unknown };
   #interrupt: (reason: unknown) => void = nothing;
-  /** What has come of the next line. */
+  /** The incomplete next line. */
   #rest = "";
 
   /** @param place Method and URL, for messages. */
@@ -29,29 +29,29 @@ export class Exchange {
     return this.#controller.signal;
   }
 
-  /** Whether a line has come in part. Blanks are signs of life. */
+  /** Whether a line has partly arrived. Spaces are keep-alives and do not count. */
   get isWithinLine(): boolean {
     return /\S/.test(this.#rest);
   }
 
-  /** Takes the head of the answer. One that comes too late is let go. */
+  /** Accepts the response headers. A response that arrives after `close` is discarded. */
   answered(response: Response): Response {
     if (this.#end) response.body?.cancel().catch(nothing);
     return this.response = response;
   }
 
-  /** Closes the connection, unless the answer is whole. Who waits for it, now or later, gets `reason`. */
+  /** Closes the connection unless the response is complete. Current and future waits are rejected with `reason`. */
   close(reason?: unknown): void {
     if (this.#end) return;
     this.#end = { reason };
     this.#forget();
     this.#interrupt(reason);
-    // Of an answer that broke there is nothing left to cancel.
+    // A response that has already failed has nothing left to cancel.
     (this.#reader ?? this.response?.body)?.cancel().catch(nothing);
     this.#controller.abort();
   }
 
-  /** @param failure Makes the error of what `promise` is rejected with. */
+  /** @param failure Converts the rejection of `promise` to an error. */
   wait<T>(promise: Promise<T>, failure: (error: unknown) => unknown, { isUnsent = false, patience = this.patience } = {}): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: ReturnType<typeof after> | undefined;
@@ -84,9 +84,9 @@ export class Exchange {
   }
 
   /**
-   * Waits for a place at the gate. The time counts only while the agent answers nobody, so a long queue that moves is no failure.
+   * Waits for a slot. Time counts only while the agent responds to no request, so a long queue that is moving does not time out.
    *
-   * @returns The patience that is left for the head of the answer.
+   * @returns The time that is left for the response headers.
    */
   async enter(gate: Gate): Promise<Patience> {
     const { patience } = this;
@@ -105,7 +105,7 @@ export class Exchange {
         : patience;
       await this.wait(admitted, (error) => error, { isUnsent: true, patience: moving });
       if (typeof patience !== "number") return patience;
-      // To send it now would make a doubt of what is certain.
+      // Sending with so little time left would turn a certain failure into an unknown outcome.
       if (left(patience) < Math.min(1, patience / 2)) throw this.#silence(true);
       return left(patience);
     } catch (error) {
@@ -122,7 +122,7 @@ export class Exchange {
     return text;
   }
 
-  /** The lines that arrive together next; undefined at the end. A last line without an end was cut off, and is left out. */
+  /** Returns the next batch of lines, or undefined at the end. An unterminated last line was cut off, and is dropped. */
   async lines(prepare = (text: string) => text): Promise<Line[] | undefined> {
     for (let piece; (piece = await this.#read()) !== undefined;) {
       const end = piece.lastIndexOf("\n");
@@ -140,14 +140,14 @@ export class Exchange {
     }
   }
 
-  /** What to throw when the answer ends too early. */
+  /** The error for a response that ends too early. */
   broken(error: unknown): Error {
-    return noAnswer(`${this.place}: the connection broke in the middle of the answer (${describe(error)})`, {}, error);
+    return noAnswer(`${this.place}: the connection broke in the middle of the response (${describe(error)})`, {}, error);
   }
 
-  /** What to throw when the answer cannot be read. */
+  /** The error for a response that cannot be parsed. */
   foreign(error?: unknown): Error {
-    return noAnswer(`${this.place}: the answer is not the JSON of an agent. Is this the URL of an agent's HTTP API?`, {}, error);
+    return noAnswer(`${this.place}: the response is not an agent's JSON. Is this the URL of an agent's HTTP API?`, {}, error);
   }
 
   async #read(): Promise<string | undefined> {
@@ -156,13 +156,13 @@ export class Exchange {
       const { done, value } = await this.wait(this.#reader.read(), (error) => this.broken(error));
       if (!done) return this.#decoder.decode(value, { stream: true });
     }
-    // The connection serves the next request.
+    // The connection can be reused.
     this.#end ??= { reason: undefined };
     this.#forget();
   }
 
   #silence(isUnsent: boolean): Error {
-    const how = typeof this.patience === "number" ? `for ${Math.round(this.patience * 10) / 10} s` : "and does not say how it is";
+    const how = typeof this.patience === "number" ? `for ${Math.round(this.patience * 10) / 10} s` : "and does not answer health checks";
     const message = `${this.place}: the agent has been silent ${how}. Does it hang, or is its host off?`;
     return noAnswer(message, { isSilence: true, isUnsent });
   }

@@ -1,20 +1,20 @@
-// What a failure says about the request that met it: whether it may have run, and whether another attempt can help.
+// Classifies failures: whether the request may have run, and whether a retry can help.
 
 import { ConnectionError, RequestError } from "./errors.ts";
 
-/** What the library knows of one of its errors, and programs need not. */
+/** Internal facts about an error, which programs do not need. */
 export interface Facts {
-  /** Nothing has left this process. */
+  /** The request never left this process. */
   isUnsent?: boolean;
-  /** Waiting does not mend it. */
+  /** A retry cannot help. */
   isLasting?: boolean;
-  /** The time for an answer is used up. */
+  /** The response timed out. */
   isSilence?: boolean;
-  /** Of a refusal: its body is an agent's, and no proxy's. */
+  /** The error response came from an agent and not from a proxy. */
   isAgents?: boolean;
-  /** Of a refusal of a transaction from 500 on: the agent itself says that nothing of this attempt stays. */
+  /** For a transaction with status 500 or above: the agent itself reports that this attempt was not committed. */
   isNotRun?: boolean;
-  /** Of a refusal: the agent has looked for the transaction's key, and run its statements in vain. */
+  /** The agent looked up the transaction's key, ran its statements, and they failed. */
   isVerdict?: boolean;
 }
 
@@ -34,29 +34,32 @@ export function mayPass(error: unknown): error is Error {
   return error instanceof ConnectionError || (error instanceof RequestError && error.isTemporary);
 }
 
-/** Whether to ask the same agent again would only use up more time. */
+/** Whether retrying the same agent would only waste time. */
 export function isHopeless(error: unknown): boolean {
   const { isLasting = false, isSilence = false } = factsOf(error);
   return isLasting || isSilence;
 }
 
-/** Whether this runs in a browser, whose `fetch` does not say why it failed and has few connections. */
+/** Whether this runs in a browser, where `fetch` does not report why it failed and connections are scarce. */
 export const isInBrowser: boolean = !("Deno" in globalThis) && globalThis.location !== undefined &&
   (globalThis as { process?: { versions?: { node?: string } } }).process?.versions?.node === undefined;
 
-const trust = "Pass its authority: NODE_EXTRA_CA_CERTS=ca_cert.pem for Node, --cert ca_cert.pem for Deno";
+const trust = "Pass its CA certificate: NODE_EXTRA_CA_CERTS=ca_cert.pem for Node, --cert ca_cert.pem for Deno";
 
-/** What happens before a request is sent and stays so, by the codes of Node and the words of Deno. */
+/** Permanent failures that occur before a request is sent, by Node's error codes and Deno's messages. */
 const mistakes: [RegExp, advice: string][] = [
   [/ERR_TLS_CERT_ALTNAME_INVALID|invalid peer certificate: .*(NotValidForName|not valid for name)/, "Use a name that its certificate has"],
   [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|invalid peer certificate: .*([Ee]xpired|not valid yet)/, "Renew its certificate, or set the clock"],
   [/UNABLE_TO_VERIFY_LEAF_SIGNATURE|UNABLE_TO_GET_ISSUER_CERT|SELF_SIGNED_CERT|invalid peer certificate/, trust],
-  [/ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)|\(Connect\): received corrupt message/, "It speaks no HTTPS there: use http://"],
+  [
+    /ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)|\(Connect\): received corrupt message/,
+    "That port does not speak HTTPS: use http://",
+  ],
   [/^ ?bad port$|Requests to port \d+ are blocked/, "fetch refuses this port: give the agent another one"],
   [/Requires net access/, "Start Deno with --allow-net"],
 ];
 
-/** The error for a `fetch` that failed. What it does not know for certain to be unsent may have been sent. */
+/** The error for a failed `fetch`. The request counts as possibly sent unless it certainly was not. */
 export function unreached(place: string, url: URL, error: unknown): ConnectionError {
   const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as SystemError;
   const said = `${cause.code ?? ""} ${describe(error)}`;
@@ -74,7 +77,7 @@ export function unreached(place: string, url: URL, error: unknown): ConnectionEr
 interface SystemError {
   code?: string;
   syscall?: string;
-  /** Of a name with several addresses. */
+  /** Set for a host with several addresses. */
   errors?: SystemError[];
 }
 
@@ -82,7 +85,7 @@ function isOfConnecting({ code, syscall }: SystemError): boolean {
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
-/** Node and Deno say what happened in the cause alone. */
+/** Node and Deno give the details only in the error's cause. */
 export function describe(error: unknown): string {
   if (!(error instanceof Error)) return `${error}`;
   return (error.cause instanceof Error && error.cause.message !== "" ? error.cause.message : error.message).trim();
@@ -94,16 +97,16 @@ const advice: Record<number, string> = {
   503: ". Try again later, or ask another agent",
 };
 
-/** Characters of a reason that is no agent's JSON: proxies send whole pages. */
+/** The length limit for a reason that is not an agent's JSON, because proxies send whole pages. */
 const longestText = 1_000;
 
 const aboutPassword = ": the url has a name or password, which only a proxy takes. Give an agent a token";
 
 /**
- * Agents answer with text, `{"error":…}` or, to a transaction, `{"results":[{"error":…}]}`.
+ * Parses an error response: plain text, `{"error":…}` or, for a transaction, `{"results":[{"error":…}]}`.
  *
- * @param body Undefined when it broke off.
- * @param hasPassword The request had the name and password of the URL.
+ * @param body Undefined if it was cut off.
+ * @param hasPassword Whether the request carried the URL's user name and password.
  */
 export function refusal(place: string, response: Response, body: string | undefined, hasPassword: boolean): RequestError {
   const { status, statusText } = response;
@@ -112,7 +115,7 @@ export function refusal(place: string, response: Response, body: string | undefi
   try {
     json = JSON.parse(body ?? "");
   } catch {
-    // It is text.
+    // The body is plain text.
   }
   const said = json?.error ?? json?.results?.[0]?.error;
   const isJSON = typeof said === "string";

@@ -8,48 +8,48 @@ import { now } from "./signals.ts";
 import type { Call, Transport } from "./transport.ts";
 import { type Place, takePlace, turnIsOver } from "./turns.ts";
 
-/** `live`: it is connected, for the first time or again. `broken`: what the program has may be outdated, and it is being tried again. */
+/** `live`: the stream is connected. `broken`: it is reconnecting, and the program's data may be stale. */
 export type StreamStatus = { state: "live" } | { state: "broken"; error: Error };
 
 export interface StreamOptions {
   signal?: AbortSignal;
-  /** Told when the state changes. */
+  /** Called when the state changes. */
   onStatus?: (status: StreamStatus) => void;
 }
 
 export interface FollowOptions extends StreamOptions {
-  /** Begins anew, with a `begin` event, when the agent cannot go on where the stream was. Otherwise that is a `LostError`. */
+  /** If the agent cannot resume the stream, start over with a `begin` event instead of throwing a `LostError`. */
   restart?: boolean;
 }
 
-/** What `follow` needs to know of a kind of stream. It remembers where the stream is. */
+/** The state and behaviour of one kind of stream, including its position. */
 export interface Feed<E> {
-  /** Whether there is a place to go on from. It means nothing to any other agent. */
+  /** Whether there is a position to resume from. It is valid only on the same agent. */
   readonly hasPlace: boolean;
-  /** `none`: there never is a place. `kept`: programs keep places for later runs, so it follows the first agent alone. */
+  /** `none`: there is never a position. `kept`: programs store positions across runs, so only the first agent is used. */
   readonly history: "none" | "brief" | "kept";
-  /** Asks for what comes next. Throws a `LostError` when there is no way to go on. */
+  /** The request that starts or resumes the stream. Throws a `LostError` if it cannot resume. */
   next(): Call;
-  /** Whether a refusal of that says that the place is gone. */
+  /** Whether this error response means that the position is no longer available. */
   isLoss?(error: RequestError): boolean;
-  /** Called with the head of each answer. */
+  /** Called with the headers of each response. */
   opened?(response: Response): E | undefined;
-  /** Throws a `LostError` when the agent says that something was missed. */
+  /** Throws a `LostError` if the agent reports that events were missed. */
   take(line: Line): E | undefined;
-  /** Forgets where it was, so that `next` begins anew. */
+  /** Forgets the position, so that `next` starts over. */
   restart(reason: string): void;
 }
 
-/** Failures in a row after which a stream that may begin anew gives up its place for another agent. */
+/** After this many consecutive failures, a restartable stream gives up its position and moves to another agent. */
 const failuresAtHome = 2;
 
-/** The events of a stream, in batches as they arrive. Its first request is tried as long as others are, later ones far longer. */
+/** Yields a stream's events in batches. The first request is retried like any other, and reconnects for much longer. */
 export async function* follow<E>(
   transport: Transport,
   feed: Feed<E>,
   { signal, restart = false, onStatus }: FollowOptions & { signal: AbortSignal },
 ): AsyncGenerator<E[], void> {
-  /** The agent that answered last. */
+  /** The agent that responded last. */
   let home: Agent | undefined;
   let failures = 0;
   let state: StreamStatus["state"] | undefined;
@@ -68,10 +68,10 @@ export async function* follow<E>(
       if (place) {
         place.since = now();
         place.isFixed = feed.history === "none";
-        // A line that takes longer than a turn would never arrive.
+        // Otherwise a line that takes longer than one turn would never arrive.
         place.mayLeave = () => place.isFixed || (feed.hasPlace && (hasTold || !exchange.isWithinLine));
       }
-      // To be let in where it was is progress, even if nothing happens there for hours.
+      // A successful resume counts as progress, even if no event arrives for hours.
       if (feed.hasPlace || feed.history === "none") failures = 0;
       if (state === "broken") transport.log("info", `${exchange.place}: the stream is back`);
       if (state !== "live") onStatus?.({ state: state = "live" });
@@ -106,7 +106,7 @@ export async function* follow<E>(
   }
 }
 
-/** What came before a failure is told all the same. */
+/** Events that precede a failure are still delivered. */
 function takeAll<E>(feed: Feed<E>, lines: Line[]): { events: E[]; end?: { error: unknown } } {
   const events: E[] = [];
   try {
@@ -131,7 +131,7 @@ interface Connection {
   place?: Place;
 }
 
-/** To the first of the agents that answers. */
+/** Connects to the first agent that responds. */
 async function connect(
   transport: Transport,
   feed: Feed<unknown>,
@@ -143,18 +143,18 @@ async function connect(
   for (const agent of agents) {
     let place: Place | undefined;
     try {
-      // The place in the stream is given up only for an agent that is there.
+      // Give up the stream's position only for an agent that is alive.
       if (agents.length > 1 || isAfterFailure) await transport.check(agent, isAfterFailure ? 0 : trustedForReads, signal);
-      if (home !== undefined && agent !== home && feed.hasPlace) feed.restart(`${home.url} is gone, and ${agent.url} is followed now`);
+      if (home !== undefined && agent !== home && feed.hasPlace) feed.restart(`${home.url} is gone, so the stream moved to ${agent.url}`);
       const call = feed.next();
       place = await takePlace(agent.url, transport.maxStreams, !feed.hasPlace && feed.history !== "none", signal);
       const exchange = await transport.send(agent, { ...call, query: { ...call.query, heartbeat }, signal: place?.signal ?? signal });
-      // Such as a proxy's page to log in. To take its head for a connection would say "live", and try again for ever.
+      // For example a proxy's login page. Treating it as a connection would report "live" and retry forever.
       if (exchange.response.headers.get("content-type")?.startsWith("text/html")) {
         exchange.close();
         throw exchange.foreign();
       }
-      // Former agents promise no signs of life, so their silence says nothing.
+      // Older agents send no heartbeats, so their silence means nothing.
       const promised = Number(exchange.response.headers.get("patina-heartbeat"));
       exchange.patience = promised > 0 ? Math.max(transport.silenceSeconds, 2 * promised) : Infinity;
       return { exchange, place };

@@ -1,14 +1,14 @@
-// JSON as agents write it, read so that no integer loses digits.
+// Parses the agent's JSON without losing the precision of large integers.
 
 import type { Cell } from "./values.ts";
 
-/** A line of a stream: one of these. */
+/** A line of a stream, which has one of these members. */
 export interface Line {
   columns?: string[];
-  /** After `joinRows` more such pairs may follow. */
+  /** After `joinRows`, more such pairs may follow. */
   row?: [id: number, cells: Cell[], ...more: (number | Cell[])[]];
   eoq?: { change_id: number };
-  /** Of a subscription an array, of all changes an object. */
+  /** An array in a subscription, and an object in the change feed. */
   change?: unknown;
   notify?: ["update" | "delete", Cell[]];
   position?: number;
@@ -18,34 +18,34 @@ export interface Line {
   code?: string;
 }
 
-/** Lines without the last one's end. Empty ones are signs of life. Throws when one is no JSON object. */
+/** Parses lines, given without the final line break. Empty lines are heartbeats. Throws if a line is not a JSON object. */
 export function parseLines(text: string): Line[] {
-  // One call for all of them costs far less than one for each.
+  // One call for all lines is much faster than one per line.
   let json = `[${text.replaceAll("\n", ",")}]`;
   let lines: Line[];
   try {
     lines = JSON.parse(json);
   } catch {
-    // Rare: some are empty.
+    // The rare case: some lines are empty.
     json = `[${text.split("\n").filter((line) => /\S/.test(line)).join()}]`;
     lines = JSON.parse(json);
   }
   for (const line of lines) {
-    if (typeof line !== "object") throw new SyntaxError("a line is no object");
+    if (typeof line !== "object") throw new SyntaxError("a line is not an object");
     if (hasLargeNumber(line.row ?? line)) return JSON.parse(wrapLargeIntegers(json));
   }
   return lines;
 }
 
 /**
- * Makes one line of the rows of a query that follow each other, which spares `JSON.parse` two of its three objects for each. Line breaks
- * within texts are escaped, and no other line of a query ends with two brackets.
+ * Joins consecutive row lines into one, which saves `JSON.parse` two of its three objects per row. This is safe because line breaks in
+ * strings are escaped, and no other line of a query ends with two brackets.
  */
 export function joinRows(text: string): string {
   return text.replaceAll(']]}\n{"row":[', "],");
 }
 
-/** Like `JSON.parse`, but an integer that would lose digits becomes `{"integer":"…"}`, which no cell is otherwise. */
+/** Like `JSON.parse`, but an integer that would lose precision becomes `{"integer":"…"}`, which no other cell looks like. */
 export function parseLine(json: string): unknown {
   const value = JSON.parse(json);
   return hasLargeNumber([value]) ? JSON.parse(wrapLargeIntegers(json)) : value;
@@ -62,7 +62,7 @@ function hasLargeNumber(container: object): boolean {
   return false;
 }
 
-/** Of valid JSON. Strings are skipped by hand: a pattern for them takes stack for each escape. */
+/** Takes valid JSON. Strings are skipped by hand, because a regular expression would use stack for each escape. */
 function wrapLargeIntegers(json: string): string {
   const tokens = /"|-?\d[-+.eE\d]*/g;
   let wrapped = "";

@@ -11,13 +11,13 @@ interface View {
   tell(status: StreamStatus): void;
 }
 
-/** The result of one query, kept up to date for all who look at it. */
+/** The result of one query, kept up to date for all its views. */
 class Result {
   readonly views = new Set<View>();
   readonly controller = new AbortController();
-  /** The last whole result: while a new one arrives, this is the old one. */
+  /** The last complete result. It stays while a new one is arriving. */
   rows = new Map<number, Row>();
-  /** Counts its changes; 0 until it has been whole. */
+  /** Counts changes. 0 until the first result is complete. */
   edition = 0;
   status?: StreamStatus;
   end?: { error: unknown };
@@ -47,11 +47,11 @@ class Result {
   }
 }
 
-/** Equal queries of a client share one subscription. A view that is slow holds up nobody: it gets the newest rows when it asks. */
+/** Shares one subscription among a client's identical queries. A slow view blocks no other, and gets the latest rows when it reads. */
 export class LiveResults {
   readonly #results = new Map<string, Result>();
 
-  /** Batches of one array each. */
+  /** Yields batches of one array each. */
   async *view<T>(
     key: string,
     subscribe: Subscribe,
@@ -63,7 +63,7 @@ export class LiveResults {
     const view: View = {
       wake: nothing,
       tell(status) {
-        // What one view throws is no reason for the others to end.
+        // An error in one view must not end the others.
         try {
           onStatus?.(status);
         } catch (error) {
@@ -84,7 +84,7 @@ export class LiveResults {
     if (result !== known) result.keep(subscribe);
     else if (result.status) view.tell(result.status);
 
-    // A row that has not changed stays the same object, which spares frameworks their work.
+    // An unchanged row keeps its object identity, so that UI frameworks can skip it.
     const read = new WeakMap<Row, T>();
     const readOnce = (row: Row) => read.get(row) ?? read.set(row, reader!({ ...row })).get(row)!;
     try {

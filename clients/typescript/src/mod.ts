@@ -1,5 +1,5 @@
 /**
- * A client of Patina's agents, for browsers, Node and Deno.
+ * A client for Patina's agents, for browsers, Node and Deno.
  *
  * ```ts
  * import { Client } from "@patina/client";

@@ -1,49 +1,49 @@
 import type { ReconnectOptions } from "./retry.ts";
 import type { Adapter } from "./values.ts";
 
-/** Where the agent is, and how to talk to it. */
+/** The agent's address and connection options. */
 export interface TransportOptions {
-  /** Of the agent's HTTP API (`api.bind_addr`), such as `http://127.0.0.1:8080`. In a page it may be a path: `/patina/`. */
+  /** The URL of the agent's HTTP API (`api.bind_addr`), such as `http://127.0.0.1:8080`. In a browser it may be a path: `/patina/`. */
   url: string | URL;
-  /** What the agent's `api.authorization` demands. */
+  /** The token that the agent's `api.authorization` requires. */
   token?: string;
-  /** Used in place of the global `fetch`: for proxies, certificates, tests. */
+  /** Replaces the global `fetch`, for proxies, certificates or tests. */
   fetch?: typeof fetch;
 }
 
-/** Of a client with one agent and one token. */
+/** Options for a client with one agent and one token. */
 export interface ClientOptions extends TransportOptions {
-  /** How long streams are tried again after a break. What is left out is as in `defaultReconnect`. */
+  /** How long streams keep reconnecting. The defaults are in `defaultReconnect`. */
   reconnect?: Partial<ReconnectOptions>;
-  /** How long a transaction, a query or the beginning of a stream is sent again. What is left out is as in `defaultResend`. */
+  /** How long a transaction, a query or a stream's first request is retried. The defaults are in `defaultResend`. */
   resend?: Partial<ReconnectOptions>;
-  /** Told of every break of a stream or request, and of the milliseconds until the next attempt. */
+  /** Called for every failure of a stream or request, with the milliseconds until the next attempt. */
   onReconnect?: (error: Error, pause: number) => void;
-  /** Make parameters of objects that SQLite does not know. The first one that answers is right. */
+  /** Convert objects to parameters. The first adapter that returns a value is used. */
   adapters?: readonly Adapter[];
-  /** Such as `console`. It is told neither tokens nor statements. */
+  /** For example `console`. Tokens and statements are never logged. */
   logger?: Logger;
-  /** After so long without a sign of life an agent is taken for gone: 45 if left out, at least 2. */
+  /** An agent that sends no heartbeat for this long is considered gone. The default is 45, and the minimum 2. */
   silenceSeconds?: number;
-  /** How much longer than a request's `timeoutSeconds` the client waits, and how long for an agent of a list to be there: 5 if left out. */
+  /** How much longer than `timeoutSeconds` the client waits, and the timeout of a liveness probe. The default is 5. */
   graceSeconds?: number;
-  /** Queries that wait for one agent's answer at once, and transactions; the others wait here. 64 if left out. */
+  /** The limit on concurrent queries per agent, and separately on transactions. Others are queued. The default is 64. */
   maxRequests?: number;
-  /** Streams that have a connection to one host at once; the others take turns. If left out: 4 in a browser over HTTP/1.1, else all. */
+  /** The limit on connected streams per host. Others take turns. The default is 4 in a browser over HTTP/1.1, otherwise no limit. */
   maxStreams?: number;
 }
 
-/** What a client is made of. */
+/** All options of a client. */
 export interface ClientSettings extends Omit<ClientOptions, "url" | "token"> {
-  /** One agent, or several of one cluster: the client stays with one as long as it answers. */
+  /** One agent, or several of the same cluster. The client stays with one as long as it responds. */
   url: string | URL | readonly (string | URL)[];
   token?: string | TokenSource;
 }
 
-/** Asked before each request, and once more with `refused` when the agent did not take its answer. */
+/** Called before each request, and once more with `refused` if the agent rejected the token. */
 export type TokenSource = (request: { refused: boolean }) => string | Promise<string>;
 
-/** `debug` hears of each answer, `warn` of what is tried again, `info` of streams that are back. */
+/** `debug` logs each response, `warn` each retry, and `info` each stream that has reconnected. */
 export interface Logger {
   debug?(message: string): void;
   info?(message: string): void;
@@ -51,6 +51,6 @@ export interface Logger {
 }
 
 export interface RequestOptions {
-  /** Ends the request, and closes its connection. A transaction may have been committed all the same. */
+  /** Aborts the request and closes its connection. A transaction may still have been committed. */
   signal?: AbortSignal;
 }

@@ -6,29 +6,29 @@ import { nothing } from "./signals.ts";
 import { BatchStream } from "./stream.ts";
 import { type Cell, decodeCells, type Value } from "./values.ts";
 
-/** Sends the query until `take` has made something of an answer. */
+/** Sends the query, with retries, until `take` has processed a response. */
 export type Ask = <R>(signal: AbortSignal | undefined, take: (exchange: Exchange) => Promise<R>) => Promise<R>;
 
 type Shape<T> = (columns: string[]) => (cells: Cell[]) => T;
 
 /**
- * The rows of a query. It is sent when they are asked for, and again each time; leaving a loop early ends it.
+ * The rows of a query. The query is sent each time the rows are requested. Leaving a loop early cancels it.
  *
- * After a break it is sent again, as long as the program has not been given a row.
+ * It is retried after a disconnect, as long as no row has been delivered.
  */
 export class Query<T> implements AsyncIterable<T> {
   readonly #ask: Ask;
   readonly #shape: Shape<T>;
   readonly #signal?: AbortSignal;
 
-  /** Made by `Client.query`. */
+  /** Called by `Client.query`. */
   constructor(ask: Ask, shape: Shape<T>, signal?: AbortSignal) {
     this.#ask = ask;
     this.#shape = shape;
     this.#signal = signal;
   }
 
-  /** Row after row, as fast as the program takes them. */
+  /** Streams the rows as fast as the program consumes them. */
   [Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     return new BatchStream((signal) => this.#batches(signal), this.#signal);
   }
@@ -37,17 +37,17 @@ export class Query<T> implements AsyncIterable<T> {
     return (await this.#take(Infinity)).rows;
   }
 
-  /** All rows, and the names of the columns, which are known without a row too. */
+  /** Returns all rows, and the column names even if there are no rows. */
   table(): Promise<{ columns: string[]; rows: T[] }> {
     return this.#take(Infinity);
   }
 
-  /** The first row; undefined when there is none. */
+  /** Returns the first row, or undefined if there is none. */
   async first(): Promise<T | undefined> {
     return (await this.#take(1)).rows[0];
   }
 
-  /** The only row. Throws a `PatinaError` when there is none, or more than one. */
+  /** Returns the only row. Throws a `PatinaError` unless there is exactly one. */
   async one(): Promise<T> {
     const { rows } = await this.#take(2);
     if (rows.length === 1) return rows[0];
@@ -59,7 +59,7 @@ export class Query<T> implements AsyncIterable<T> {
     return new Query(this.#ask, () => decodeCells as (cells: Cell[]) => A, this.#signal);
   }
 
-  /** `count` rows, if there are so many. */
+  /** Returns up to `count` rows. */
   #take(count: number): Promise<{ columns: string[]; rows: T[] }> {
     return this.#ask(this.#signal, async (exchange) => {
       const answer = new RowAnswer(exchange, this.#shape);
@@ -83,7 +83,7 @@ export class Query<T> implements AsyncIterable<T> {
   }
 }
 
-/** One answer to a query. */
+/** One response to a query. */
 class RowAnswer<T> {
   columns: string[] = [];
   isWhole = false;
@@ -91,12 +91,12 @@ class RowAnswer<T> {
 
   constructor(readonly exchange: Exchange, readonly shape: Shape<T>) {}
 
-  /** The next rows: at least `count`, unless they are the last ones. What comes behind `most` is passed over, failures too. */
+  /** Returns at least `count` more rows, unless the result ends first. Rows and errors after the first `most` rows are ignored. */
   async read(count: number, most = Infinity): Promise<T[]> {
     const rows: T[] = [];
     while (rows.length < count && !this.isWhole) {
       const lines = await this.exchange.lines(joinRows);
-      if (lines === undefined) throw noAnswer(`${this.exchange.place}: the answer ended before the last row. Ask again`);
+      if (lines === undefined) throw noAnswer(`${this.exchange.place}: the response ended before the last row. Run the query again`);
       for (const line of lines) {
         if (line.row) {
           if (this.#make === undefined) throw this.exchange.foreign();
@@ -108,7 +108,7 @@ class RowAnswer<T> {
         }
       }
     }
-    // Only a connection whose answer was read to its end serves the next request.
+    // A connection can be reused only if its response was read to the end.
     if (this.isWhole) await this.exchange.text().catch(nothing);
     return rows;
   }

@@ -15,28 +15,28 @@ import type { RowOptions } from "./rows.ts";
 import { pause } from "./signals.ts";
 import type { ParameterValues, Row } from "./values.ts";
 
-/** What a component shows. */
+/** The state of a query, for a component to render. */
 export interface Rows<T> {
-  /** Empty until they have come, and never those of other SQL or parameters. Copy it to sort it. */
+  /** Empty until the rows arrive, and never the rows of other SQL or parameters. Copy the array to sort it. */
   rows: readonly T[];
-  /** Neither rows nor an error have come yet. */
+  /** Neither rows nor an error have arrived yet. */
   loading: boolean;
   error?: Error;
-  /** Of `useLive`: the connection is broken and being tried again, so the rows may be outdated. */
+  /** For `useLive`: the stream is reconnecting, so the rows may be stale. */
   broken: boolean;
-  /** Asks anew. The rows stay until the new ones are there. */
+  /** Runs the query again. The old rows stay until the new ones arrive. */
   refresh(): void;
 }
 
 type State<T> = Omit<Rows<T>, "refresh">;
 
-/** Milliseconds until `useLive` begins anew after the client has given up on its agents. */
+/** Milliseconds until `useLive` starts over after the client has given up on its agents. */
 const pauseAfterError = 5_000;
 
 /**
- * The rows of a query, up to date while the component is mounted. Equal queries share one connection.
+ * The rows of a query, kept up to date while the component is mounted. Identical queries share one connection.
  *
- * Parameters are compared by their values. `sql: null` asks nothing. The option `row` is taken when the query begins.
+ * Parameters are compared by value. `sql: null` sends nothing. The `row` option is read when the query starts.
  */
 export function useLive<T = Row>(client: Client, sql: string | null, parameters?: ParameterValues, { row }: RowOptions<T> = {}): Rows<T> {
   return useRows<T>(client, sql, parameters, async (signal, show) => {
@@ -82,7 +82,7 @@ function useRows<T>(
     const show = (change: Partial<State<T>>) => {
       if (!signal.aborted) setShown((before) => ({ client, key, state: { ...stateOf(before), ...change } }));
     };
-    // StrictMode takes the first effect back at once: by this delay it has sent nothing.
+    // StrictMode cancels the first effect immediately. With this delay, it has sent nothing.
     Promise.resolve().then(() => run(signal, show)).catch((error) => show({ error, loading: false, broken: false }));
     return () => controller.abort();
   }, [client, key, round]);
@@ -93,7 +93,7 @@ function keyOf(client: Client, sql: string, parameters?: ParameterValues): strin
   try {
     return client.encode(sql, parameters);
   } catch (error) {
-    // The query fails of the same, and that is shown as its error.
+    // The query fails for the same reason, and reports it as its error.
     return `${error}`;
   }
 }

@@ -5,13 +5,13 @@ import { parseLine } from "./lines.ts";
 import { now } from "./signals.ts";
 import type { Call, Transport } from "./transport.ts";
 
-/** An agent of a list that has answered within so many seconds is sent a read without being asked whether it is there. */
+/** An agent of a list that responded within this many seconds gets a read without a liveness probe. */
 export const trustedForReads = 30;
 
 /**
- * Sends what changes nothing until `take` has made something of an answer: to one agent after the other, in rounds.
+ * Sends a read-only request to one agent after another, in rounds, until `take` has processed a response.
  *
- * @param seconds After so long no further round begins.
+ * @param seconds No new round starts after this long.
  */
 export async function read<T>(transport: Transport, call: Call, seconds: number, take: (exchange: Exchange) => Promise<T>): Promise<T> {
   const began = now();
@@ -36,7 +36,7 @@ export async function read<T>(transport: Transport, call: Call, seconds: number,
   }
 }
 
-/** The JSON of a short answer, which has to have this member. */
+/** Parses a short JSON response, which must have this member. */
 export async function json<T>(exchange: Exchange, member: keyof T & string): Promise<T> {
   const text = await exchange.text();
   try {

@@ -1,20 +1,20 @@
-/** How long what broke is tried again. */
+/** A retry policy. */
 export interface ReconnectOptions {
-  /** Milliseconds before the first attempt; each further pause is twice as long. Less a random part, so that not all come at once. */
+  /** Milliseconds before the first retry. Each later pause doubles. Jitter shortens them, so that clients do not all retry at once. */
   firstPause: number;
-  /** Milliseconds that no pause exceeds. */
+  /** The longest pause, in milliseconds. */
   longestPause: number;
-  /** Attempts in a row before it ends with an error. */
+  /** The number of consecutive attempts before giving up with an error. */
   attempts: number;
 }
 
-/** About ten minutes: that is how long an agent remembers a subscription without a listener. */
+/** About ten minutes, which is how long an agent keeps a subscription without subscribers. */
 export const defaultReconnect: ReconnectOptions = { firstPause: 250, longestPause: 5_000, attempts: 125 };
 
-/** Some seconds: enough for an agent that restarts, and not too long to learn that there is none. */
+/** A few seconds: long enough for an agent to restart, and short enough to report a missing one promptly. */
 export const defaultResend: ReconnectOptions = { firstPause: 100, longestPause: 5_000, attempts: 6 };
 
-/** @param random From 0 to 1: takes up to half of the pause away. */
+/** @param random From 0 to 1. Shortens the pause by up to half. */
 export function pauseBefore(attempt: number, { firstPause, longestPause }: ReconnectOptions, random: number): number {
   return Math.min(firstPause * 2 ** (attempt - 1), longestPause) * (1 - random / 2);
 }

@@ -1,21 +1,21 @@
-// Types of a program's own: adapters make parameters of them, readers make them of rows.
+// Custom types: adapters convert them to parameters, and readers convert rows to them.
 
 import { PatinaError } from "./errors.ts";
 import { describe } from "./failure.ts";
 import type { Adapter, Parameter, Row, Value } from "./values.ts";
 
-/** Makes the program's type of a row, and throws for one that does not fit: `rowOf({…})`, or the `parse` of a schema library. */
+/** Converts a row to the program's type, and throws if it does not fit: `rowOf({…})`, or the `parse` of a schema library. */
 export type RowReader<T> = (row: Row) => T;
 
-/** Makes the program's type of a value, and throws for one that does not fit. */
+/** Converts a value to the program's type, and throws if it does not fit. */
 export type ColumnReader<T> = (value: Value) => T;
 
 export interface RowOptions<T> {
-  /** Checks each row, and says its type. Without it `T` is believed. */
+  /** Checks each row and determines its type. Without it, `T` is not checked. */
   row?: RowReader<T>;
 }
 
-/** Stores instances of a class as `store` says: `adapter(Decimal, (price) => price.toFixed())`. */
+/** Stores instances of a class as the result of `store`: `adapter(Decimal, (price) => price.toFixed())`. */
 export function adapter<T extends object>(type: abstract new (...parameters: never[]) => T, store: (value: T) => Parameter): Adapter {
   return (value) => value instanceof type ? store(value) : undefined;
 }
@@ -25,13 +25,13 @@ export const isoDates: Adapter = adapter(Date, (date) => date.toISOString());
 
 const uuidPattern = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
-/** A UUID as a BLOB of 16 bytes. `column.uuid` reads it. Throws a `PatinaError` for other texts. */
+/** Converts a UUID to a BLOB of 16 bytes, which `column.uuid` reads. Throws a `PatinaError` for any other string. */
 export function uuidBytes(uuid: string): Uint8Array {
-  if (!uuidPattern.test(uuid)) throw new PatinaError("the text is no UUID, such as 123e4567-e89b-12d3-a456-426614174000");
+  if (!uuidPattern.test(uuid)) throw new PatinaError("the text is not a UUID such as 123e4567-e89b-12d3-a456-426614174000");
   return Uint8Array.from(uuid.match(/[\da-f]{2}/gi)!, (pair) => parseInt(pair, 16));
 }
 
-/** A reader of rows with these columns; others are left out. It throws a `PatinaError` that names the column. */
+/** Creates a reader for these columns, which ignores all others. It throws a `PatinaError` that names the failing column. */
 export function rowOf<T extends object>(columns: { [Name in keyof T]: ColumnReader<T[Name]> }): RowReader<T> {
   const readers = Object.entries<ColumnReader<unknown>>(columns);
   return (row) =>
@@ -45,21 +45,21 @@ export function rowOf<T extends object>(columns: { [Name in keyof T]: ColumnRead
     })) as T;
 }
 
-/** Readers of the usual columns. None takes NULL, but `nullable`. */
+/** Readers for common column types. Only `nullable` accepts NULL. */
 export interface Columns {
-  /** Up to 2^53 - 1, either way. */
+  /** Accepts magnitudes up to 2^53 - 1. */
   integer: ColumnReader<number>;
   bigint: ColumnReader<bigint>;
   number: ColumnReader<number>;
   text: ColumnReader<string>;
   blob: ColumnReader<Uint8Array>;
-  /** Of 0 and 1. */
+  /** Accepts 0 and 1. */
   boolean: ColumnReader<boolean>;
-  /** Of text as `isoDates` and SQLite's `datetime()` write it. Without a zone it is UTC. */
+  /** Accepts text as written by `isoDates` or SQLite's `datetime()`. A time without a zone is UTC. */
   date: ColumnReader<Date>;
-  /** Of text or of 16 bytes; in lower case. */
+  /** Accepts text or 16 bytes, and returns lower case. */
   uuid: ColumnReader<string>;
-  /** The digits of a text or an integer. A REAL has lost some already, and is refused. */
+  /** Returns the digits of a text or an integer. A REAL is rejected, because it has already lost precision. */
   decimal: ColumnReader<string>;
   json: ColumnReader<unknown>;
   nullable<T>(reader: ColumnReader<T>): ColumnReader<T | null>;
@@ -83,7 +83,7 @@ export const column: Columns = {
   oneOf: (...values) => expecting(`one of ${values.join(", ")}`, (value) => values.find((each) => each === value)),
 };
 
-/** The message has the kind of the value and not the value: messages get into logs. */
+/** The message names the value's type and not the value, because messages end up in logs. */
 function expecting<T>(wanted: string, read: (value: Value) => T | undefined): ColumnReader<T> {
   return (value) => {
     const result = read(value);
@@ -103,7 +103,7 @@ function readDate(value: Value): Date | undefined {
   if (parts === null) return;
   const [, day, dayOfMonth, time = "00:00", zone = "Z"] = parts;
   const date = new Date(`${day}T${time}${zone}`);
-  // `Date` makes a day in March of the 30th of February.
+  // `Date` would turn February 30 into a day in March.
   return Number.isNaN(date.getTime()) || new Date(day).getUTCDate() !== Number(dayOfMonth) ? undefined : date;
 }
 

@@ -1,9 +1,9 @@
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
- * Calls `listener` when the signal aborts, unless what is returned was called before.
+ * Calls `listener` when the signal aborts. The returned function removes it.
  *
- * All share one listener of the signal, because Node warns of more than ten.
+ * All listeners share one event listener, because Node warns about more than ten.
  */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined) return nothing;
@@ -19,12 +19,12 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 
 export function nothing(): void {}
 
-/** `setTimeout` in seconds. That would take more than 24 days for none at all. */
+/** `setTimeout` in seconds. A plain `setTimeout` would fire immediately for a delay of more than 24 days. */
 export function after(seconds: number, action: () => void): ReturnType<typeof setTimeout> {
   return setTimeout(action, Math.min(seconds * 1_000, 2 ** 31 - 1));
 }
 
-/** Seconds since some moment. */
+/** Seconds on a monotonic clock. */
 export function now(): number {
   return performance.now() / 1_000;
 }

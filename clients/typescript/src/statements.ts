@@ -1,28 +1,28 @@
-// Statements as they travel. Everything here throws a `PatinaError` for a value that would not arrive as it is.
+// Encodes statements. Everything here throws a `PatinaError` for a value that would not be stored unchanged.
 
 import { toBase64 } from "./base64.ts";
 import { PatinaError } from "./errors.ts";
 import { describe } from "./failure.ts";
 import type { Adapter, Parameter, ParameterValues, Statement } from "./values.ts";
 
-/** The JSON of a request. It has the values of the moment in which it was made. */
+/** The JSON of a request, with the values that the parameters had when it was created. */
 export interface Body {
-  /** What every agent takes. */
+  /** The format that every agent accepts. */
   plain(): string;
-  /** With blobs as base64, and one text for many rows. Undefined where that gains little. */
+  /** The format with base64 blobs and one SQL text for many rows. Undefined if it would save little. */
   compact?: string;
 }
 
-/** Bytes from which a blob is worth the compact form. */
+/** The blob size from which the compact format is worthwhile. */
 const largeBlob = 1_024;
 
-/** Parameters: JSON, but for blobs. */
+/** Parameters, already encoded as JSON except for blobs. */
 interface Arguments {
   names?: string[];
   values: (string | Uint8Array)[];
 }
 
-/** A statement in the plain form. */
+/** Encodes a statement in the plain format. */
 export function encodeStatement(statement: Statement, adapters: readonly Adapter[] = []): string {
   return statementBody(statement, adapters, false).plain();
 }
@@ -50,7 +50,7 @@ export function transactionBody(statements: readonly Statement[], adapters: read
   };
 }
 
-/** A transaction of one statement for each of the rows. */
+/** Encodes a transaction that runs one statement per row. */
 export function manyBody(text: string, rows: readonly ParameterValues[], adapters: readonly Adapter[]): Body {
   const sql = encodeText(text, "the SQL");
   const many = rows.map((row, index) => encodeParameters(row, adapters, ` of row ${index + 1}`));
@@ -70,7 +70,7 @@ function join({ names, values }: Arguments, encodeBlob: (blob: Uint8Array) => st
 
 function encodeParameters(parameters: ParameterValues, adapters: readonly Adapter[], where: string): Arguments {
   if (Array.isArray(parameters)) {
-    // Unlike `map`, this sees holes.
+    // Unlike `map`, this visits the holes of a sparse array.
     return { values: Array.from(parameters, (value, index) => encodeValue(value, `parameter ${index + 1}${where}`, adapters)) };
   }
   if (kindOf(parameters) !== "Object") {
@@ -88,7 +88,7 @@ function encodeValue(value: Parameter, name: string, adapters: readonly Adapter[
   if (typeof value === "string") return encodeText(value, name);
   if (typeof value === "bigint" && BigInt.asIntN(64, value) === value) return `${value}`;
   if (typeof value === "number" && Number.isFinite(value)) {
-    // Beyond 2^53 the shortest digits that mean this number would mean another integer.
+    // Beyond 2^53, the shortest decimal form of this number would be parsed as a different integer.
     const isLarge = Math.abs(value) > Number.MAX_SAFE_INTEGER && value >= -(2 ** 63) && value < 2 ** 63;
     return `${isLarge ? BigInt(value) : value}`;
   }
@@ -101,12 +101,12 @@ function encodeValue(value: Parameter, name: string, adapters: readonly Adapter[
   }
   const kind = kindOf(value);
   if (kind === "Uint8Array") return new Uint8Array(value as Uint8Array);
-  // The agent would do the same, but take an array of small integers for a BLOB.
+  // The agent would do the same, but would treat an array of small integers as a BLOB.
   if (kind === "Array" || kind === "Object") return encodeText(naming(name, () => JSON.stringify(value, refuseLosses)), name);
   const shown = typeof value === "object" || typeof value === "function" ? `[object ${kind}]` : String(value);
   const advice = kind === "Date"
     ? "pass its toISOString(), or make the client with adapters: [isoDates]"
-    : "pass null, a boolean, a finite number, a bigint of 64 bits, a string, a Uint8Array or what JSON has, or give the client an adapter";
+    : "pass null, a boolean, a finite number, a bigint of 64 bits, a string, a Uint8Array or a JSON value, or give the client an adapter";
   throw new PatinaError(`${name} is ${shown}: ${advice}`);
 }
 
@@ -114,16 +114,16 @@ function encodeText(text: string, name: string): string {
   if (typeof text !== "string") throw new PatinaError(`${name} is ${String(text)}, but must be a string`);
   const half = text.isWellFormed?.() ? null : /\p{Surrogate}/u.exec(text);
   if (half === null) return JSON.stringify(text);
-  throw new PatinaError(`${name} has half a character at index ${half.index}: cut texts between characters, or pass its toWellFormed()`);
+  throw new PatinaError(`${name} has a lone surrogate at index ${half.index}: cut strings between characters, or pass its toWellFormed()`);
 }
 
-/** JSON would make `null` or `{}` of these without a word. */
+/** JSON would silently turn these into `null` or `{}`. */
 function refuseLosses(key: string, value: unknown): unknown {
   const isLost = typeof value === "number"
     ? !Number.isFinite(value)
     : typeof value === "bigint" || value instanceof Map || value instanceof Set || value instanceof ArrayBuffer ||
       ArrayBuffer.isView(value);
-  if (isLost) throw new Error(`JSON has no way to say the ${typeof value === "number" ? value : kindOf(value)} at "${key}"`);
+  if (isLost) throw new Error(`JSON cannot represent the ${typeof value === "number" ? value : kindOf(value)} at "${key}"`);
   return value;
 }
 
@@ -131,7 +131,7 @@ function naming<T>(name: string, make: () => T): T {
   try {
     return make();
   } catch (cause) {
-    throw new PatinaError(`${name} is not to be stored: ${describe(cause)}`, { cause });
+    throw new PatinaError(`${name} cannot be stored: ${describe(cause)}`, { cause });
   }
 }
 

@@ -1,14 +1,14 @@
 import { after, nothing, onAbort } from "./signals.ts";
 
-/** Events for a `for await` loop. It connects when the first one is asked for. */
+/** Events for a `for await` loop. The stream connects when the first event is requested. */
 export interface Stream<E> extends AsyncGenerator<E, void, undefined> {
-  /** Like `next`, but undefined when nothing has come after so long. Nothing is lost by that: the stream goes on. */
+  /** Like `next`, but returns undefined if no event arrives in time. No event is lost. */
   within(seconds: number): Promise<IteratorResult<E, void> | undefined>;
-  /** Closes the connection at once, and ends a loop that waits for it as if there were no more events. So does `return`. */
+  /** Closes the connection immediately, and ends a waiting loop normally. `return` does the same. */
   close(): void;
 }
 
-/** Begins a stream, which the signal ends. */
+/** Starts a stream, which ends when the signal aborts. */
 export type Open<E> = (signal: AbortSignal) => AsyncGenerator<E[], void>;
 
 export async function* noEvents(): AsyncGenerator<never[], void> {}
@@ -18,7 +18,7 @@ interface Waiter<E> {
   reject(error: unknown): void;
 }
 
-/** Hands out what a generator yields in batches. A generator alone would hear of its `return` only after its next event. */
+/** Flattens a generator's batches. A plain generator would handle `return` only after its next event. */
 export class BatchStream<E> implements Stream<E> {
   readonly #open: Open<E>;
   readonly #signal?: AbortSignal;
@@ -31,10 +31,10 @@ export class BatchStream<E> implements Stream<E> {
   #index = 0;
   #isPulling = false;
   #isOver = false;
-  /** What ended it while nobody waited. */
+  /** The error that ended the stream while no reader was waiting. */
   #untold?: { error: unknown };
 
-  /** @param others Has this stream while it is open. */
+  /** @param others Contains this stream while it is open. */
   constructor(open: Open<E>, signal?: AbortSignal, others?: Set<{ close(): void }>) {
     this.#open = open;
     this.#signal = signal;

@@ -5,24 +5,24 @@ import type { RowReader } from "./rows.ts";
 import type { Call } from "./transport.ts";
 import { type Cell, objectShape } from "./values.ts";
 
-/** What a subscription tells. Rows keep their `id` as long as they are in the result. */
+/** An event of a subscription. A row keeps its `id` as long as it is in the result. */
 export type SubscriptionEvent<T> =
-  /** A result begins, and what was known of an earlier one is void. `reason` says why there was an earlier one. */
+  /** A new result starts and replaces any earlier one. `reason` says why the subscription restarted. */
   | { type: "begin"; columns: string[]; reason?: string }
   | { type: "row"; id: number; row: T }
-  /** All rows have been told; changes follow. */
+  /** All initial rows have been sent, and changes follow. */
   | { type: "ready" }
-  /** `row` of a delete is what the row was. */
+  /** For a delete, `row` has the old values. */
   | { type: "insert" | "update" | "delete"; id: number; row: T; change: number };
 
-/** A change as it travels. */
+/** A change in its wire format. */
 type ChangeCells = [type: "insert" | "update" | "delete", row: number, cells: Cell[], change: number];
 
-/** The rows of a query and their changes, and how to go on behind the last one. */
+/** Parses a subscription's rows and changes, and tracks the position for resuming. */
 export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   readonly history = "brief";
   #id: string | null = null;
-  /** The last change that was told; undefined until all rows were. */
+  /** The last change that was delivered. Undefined until all initial rows were. */
   #change?: number;
   /** Undefined until the result has begun. */
   #shape?: (cells: Cell[]) => T;
@@ -38,8 +38,8 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   next(): Call {
     const path = "v1/subscriptions";
     if (this.#shape === undefined) return { method: "POST", path, body: { plain: () => this.statement } };
-    if (this.#change === undefined) throw new LostError("the connection broke before all rows had come");
-    if (this.#id === null) throw new LostError("a proxy hides the header corro-query-id, by which it would go on");
+    if (this.#change === undefined) throw new LostError("the connection broke before all rows had arrived");
+    if (this.#id === null) throw new LostError("a proxy hides the header corro-query-id, which is needed to resume");
     return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true" } };
   }
 

@@ -21,36 +21,36 @@ import { PatinaError } from "./errors.ts";
 import type { ClientSettings } from "./options.ts";
 
 export interface AgentOptions {
-  /** The SQL of its tables. */
+  /** The SQL that defines its tables. */
   schema: string;
   /** Another agent of the same cluster. */
   peer?: { gossip: string };
-  /** Lines at the end of the configuration, which is within its section `[api]`. */
+  /** Extra lines for the `[api]` section of the configuration. */
   api?: string;
-  /** If left out: the variable `PATINA`, or `patina` of the `PATH`. */
+  /** The default is `$PATINA`, else `patina` from `PATH`. */
   executable?: string;
 }
 
-/** An agent on free ports of 127.0.0.1, with a directory of its own. */
+/** An agent on free ports of 127.0.0.1, with its own directory. */
 export interface TestAgent extends AsyncDisposable {
   readonly url: string;
   /** Its address for other agents. */
   readonly gossip: string;
   readonly directory: string;
   client(options?: Partial<ClientSettings>): Client;
-  /** Waits for its end. SIGKILL is like a power switch for the process, SIGTERM asks it to leave. */
+  /** Signals the agent and waits for it to exit. SIGKILL simulates a crash, and SIGTERM is a graceful shutdown. */
   kill(signal?: "SIGKILL" | "SIGTERM"): Promise<void>;
-  /** Kills it if it runs, starts it with the same data and ports, and waits until it answers. */
+  /** Kills the agent if it is running, starts it with the same data and ports, and waits until it responds. */
   restart(): Promise<void>;
-  /** Lets the process stand still, as if it hung, or go on. */
+  /** Suspends the process to simulate a hang, or resumes it. */
   freeze(isFrozen?: boolean): void;
-  /** Ends it and removes its directory. So does `await using`. */
+  /** Stops the agent and removes its directory. `await using` does the same. */
   close(): Promise<void>;
 }
 
-/** Seconds that an agent has to answer after its start. */
+/** How many seconds an agent has to respond after starting. */
 const startSeconds = 60;
-/** Starts in all, when others take the ports that were free a moment ago. */
+/** The number of start attempts, because another program may take a free port first. */
 const mostStarts = 3;
 
 /** Throws a `PatinaError` with the end of the agent's log when it does not start. */
@@ -139,7 +139,7 @@ class AgentProcess implements TestAgent {
     const child = this.#child;
     if (child?.pid === undefined || !running.has(child)) return;
     process.kill(child.pid, isFrozen ? "SIGSTOP" : "SIGCONT");
-    // On a busy machine its other threads go on answering until one has taken the signal.
+    // On a busy machine, its other threads keep responding until one of them has handled the signal.
     for (const deadline = Date.now() + startSeconds * 1_000; isFrozen && isAwake(child.pid) && Date.now() < deadline;);
   }
 
@@ -153,12 +153,12 @@ class AgentProcess implements TestAgent {
   }
 }
 
-/** False also where there is no `ps`. */
+/** Also false if `ps` is not installed. */
 function isAwake(pid: number): boolean {
   return /^\s*[DRS]/.test(spawnSync("ps", ["-o", "stat=", "-p", `${pid}`], { encoding: "utf8" }).stdout ?? "");
 }
 
-/** If only that it wants a token, or HTTPS. */
+/** Any response counts, even one that asks for a token or HTTPS. */
 async function answers(url: string): Promise<boolean> {
   const controller = new AbortController();
   const timer = setTimeout(() => controller.abort(), 1_000);

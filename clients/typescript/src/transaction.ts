@@ -3,30 +3,30 @@ import { describe } from "./failure.ts";
 import type { RowReader } from "./rows.ts";
 import { type Cell, objectShape, type Row, uniqueNames } from "./values.ts";
 
-/** What names a transaction in the whole cluster. */
+/** Identifies a transaction across the cluster. */
 export interface Version {
-  /** The number that the node gave this transaction; null when no replicated row changed. */
+  /** The node's version number for this transaction. Null if no replicated row changed. */
   version: number | null;
   /** The node that ran it. */
   actor: string;
 }
 
-/** What a transaction did. Whoever has one knows that it is committed. */
+/** The result of a committed transaction. */
 export interface TransactionResult<T = Row> extends Version {
   /**
-   * What its statements gave together: a SELECT, or one with RETURNING. Of columns with one name, the second is `name:1`.
+   * The rows of all statements (SELECT or RETURNING). A second column with the same name is called `name:1`.
    *
-   * To read it throws a `RowsLostError` if `rowsLost`, and a `PatinaError` if the option `row` refused one.
+   * Reading it throws a `RowsLostError` if `rowsLost` is set, and a `PatinaError` if the `row` option rejected a row.
    */
   rows: T[];
-  /** Of each statement. `columns` is there for one that gives rows, also when it gave none. */
+  /** The result of each statement. `columns` is present if the statement can return rows, even if it returned none. */
   results: { rowsAffected: number; rows: T[]; seconds: number; columns?: string[] }[];
   seconds: number;
-  /** Whether it had run already, under the same key. */
+  /** Whether the transaction had already run under the same key. */
   repeated: boolean;
-  /** It had run already, and its rows were more than the 64 KiB that the agent keeps. */
+  /** The transaction had already run, and its rows exceeded the 64 KiB that the agent keeps. */
   rowsLost?: true;
-  /** With `wait`: whether it got as far as asked, the other nodes that have it, and those that had not said so. */
+  /** With `wait`: whether enough nodes confirmed it, which other nodes did, and which had not yet. */
   durable?: { enough: boolean; has: string[]; missing: string[] };
 }
 
@@ -40,15 +40,15 @@ export interface TransactionAnswer {
 }
 
 /**
- * Never throws, because the transaction is committed: what is wrong with its rows is thrown at whoever reads them.
+ * Never throws, because the transaction is committed. A problem with its rows is thrown when they are read.
  *
- * @param sqlOf The text of the statement with this index.
+ * @param sqlOf Returns the text of the statement with this index.
  */
 export function resultOf<T>(answer: TransactionAnswer, sqlOf: (index: number) => string, reader?: RowReader<T>): TransactionResult<T> {
   let problem: PatinaError | undefined;
   const results = answer.results.map(({ rows_affected, time, columns, rows = [], rows_lost }, index) => {
     const result = { rowsAffected: rows_affected, rows: [] as T[], seconds: time, ...(columns && { columns: uniqueNames(columns) }) };
-    // Former agents do not say so, but leave out the columns that every such statement has.
+    // Older agents do not set `rows_lost`, but omit the columns that such a statement always has.
     if (rows_lost || (answer.repeated && columns === undefined && givesRows(sqlOf(index)))) {
       problem ??= new RowsLostError(
         "the transaction is committed, but its rows are gone: its first answer was lost, and the agent keeps only 64 KiB. Query them",
@@ -86,7 +86,7 @@ function withoutRows<R>(result: R, problem: Error): R {
   });
 }
 
-/** Whether a statement has columns: by its verb, which may stand behind a WITH, or by RETURNING. */
+/** Whether a statement has result columns, judging by its verb (which may follow WITH) or by RETURNING. */
 export function givesRows(sql: string): boolean {
   let depth = 0;
   let writes = false;

@@ -9,23 +9,23 @@ import type { Body } from "./statements.ts";
 
 export interface Call {
   method: "GET" | "POST";
-  /** Below the URL, without a slash at its beginning. */
+  /** Relative to the agent's URL, without a leading slash. */
   path: string;
   query?: Record<string, string | number | undefined>;
-  /** Of a transaction: under the same key it runs once, however often it is sent. */
+  /** A transaction's idempotency key. */
   key?: string;
   body?: Body;
   signal?: AbortSignal;
-  /** Where it has a place until the head of its answer has come. */
+  /** The gate at which the request holds a slot until the response headers arrive. */
   gate?: keyof Agent["gates"];
-  /** Seconds that the agent may be silent. Undefined: as long as it says that it is there. */
+  /** How many seconds the agent may be silent. Undefined means as long as it passes liveness probes. */
   patience?: number;
 }
 
-/** A slow line, on which a large request is given the time that it needs. */
+/** The slowest link assumed when extending the timeout for a large request. */
 const bytesPerSecond = 100_000;
 
-/** Sends a request to an agent once, and makes errors that say what to do of everything that can go wrong with it. */
+/** Sends one request to one agent, and turns every failure into an error with advice. */
 export class Transport {
   readonly agents: Agents;
   readonly resend: ReconnectOptions;
@@ -37,7 +37,7 @@ export class Transport {
   readonly #fetch: typeof fetch;
   readonly #logger?: Logger;
   readonly #onReconnect: ClientSettings["onReconnect"];
-  /** The questions whether an agent is there that are on their way, so that many requests share one. */
+  /** The liveness probes in flight, so that many requests can share one. */
   readonly #probes = new Map<string, Promise<unknown>>();
 
   constructor(options: ClientSettings) {
@@ -49,14 +49,14 @@ export class Transport {
     this.maxStreams = options.maxStreams === undefined ? undefined : atLeast(1, "maxStreams", options.maxStreams);
     this.#token = typeof options.token === "string" ? checked(options.token) : options.token ?? undefined;
     if (this.#token !== undefined && this.agents.all.some((agent) => agent.basic !== undefined)) {
-      throw new PatinaError("url has a name or password, and there is a token, but a request has room for one of them: leave one out");
+      throw new PatinaError("url has a name or password, and there is a token, but a request can carry only one of them: leave one out");
     }
     this.#fetch = options.fetch ?? ((input, init) => fetch(input, init));
     this.#logger = options.logger;
     this.#onReconnect = options.onReconnect;
   }
 
-  /** A request that succeeded, as far as the head of its answer. Whoever gets it reads it to its end, or closes it. */
+  /** Returns once the headers of a successful response have arrived. The caller must read it to the end or close it. */
   async send(agent: Agent, call: Call): Promise<Exchange> {
     const { body } = call;
     if (body?.compact === undefined || agent.takesCompact === false) return await this.#send(agent, call, body?.plain());
@@ -65,7 +65,7 @@ export class Transport {
       agent.takesCompact = true;
       return exchange;
     } catch (error) {
-      // Former agents and Corrosion refuse the form before anything runs.
+      // Older agents and Corrosion reject the compact format before running anything.
       const isOfForm = error instanceof RequestError && error.code === undefined && !/idempotency.key/.test(error.reason) &&
         (error.status === 422 || (error.status === 400 && !factsOf(error).isAgents));
       if (!isOfForm) throw error;
@@ -76,8 +76,8 @@ export class Transport {
   }
 
   /**
-   * Of several agents, makes sure that this one is there, unless it has answered within `seconds`. So one that hangs or is off costs
-   * `graceSeconds`, and is sent nothing of which nobody could say afterwards whether it ran.
+   * With several agents, probes this one unless it has responded within `seconds`. So an agent that hangs or is down costs only
+   * `graceSeconds`, and gets no transaction whose outcome would then be unknown.
    */
   async check(agent: Agent, seconds: number, signal?: AbortSignal): Promise<void> {
     if (this.agents.all.length === 1 || now() - agent.answeredAt < seconds) return;
@@ -90,7 +90,7 @@ export class Transport {
     throw noAnswer((error as Error).message, { ...factsOf(error), isUnsent: true }, error);
   }
 
-  /** Tells of a failure, and waits until the next attempt is due. */
+  /** Reports a failure, and waits until the next attempt is due. */
   async pause(error: Error, failures: number, options: ReconnectOptions, signal?: AbortSignal): Promise<void> {
     const milliseconds = pauseBefore(failures, options, Math.random());
     this.log("warn", `${error.message} (next attempt in ${Math.round(milliseconds)} ms)`);
@@ -98,10 +98,10 @@ export class Transport {
     await pause(milliseconds, signal);
   }
 
-  /** Puts an agent at the end of the list. */
+  /** Moves an agent to the end of the list. */
   failed(agent: Agent, error: Error): void {
     if (this.agents.all.length === 1) return;
-    if (this.agents.inOrder[0] === agent) this.log("warn", `${error.message} (another agent is asked from now on)`);
+    if (this.agents.inOrder[0] === agent) this.log("warn", `${error.message} (switching to another agent)`);
     this.agents.failed(agent);
   }
 
@@ -109,11 +109,11 @@ export class Transport {
     try {
       this.#logger?.[level]?.(`patina: ${message}`);
     } catch {
-      // A log that fails must not make a failure of a transaction that is committed.
+      // A failing logger must not make a committed transaction look failed.
     }
   }
 
-  /** What the agent's health was answered with, if that is an error. */
+  /** Probes the agent's health route, and resolves to the error if there is one. */
   #probe(agent: Agent, patience: number): Promise<unknown> {
     const name = `${agent.url} ${patience}`;
     let probe = this.#probes.get(name);
@@ -130,13 +130,13 @@ export class Transport {
     const isThere = async () => {
       const error = await this.#probe(agent, this.silenceSeconds * 2 / 3);
       misses = mayPass(error) && !factsOf(error).isAgents ? misses + 1 : 0;
-      // An agent that takes no new connection may be finishing those that it has, but not for long.
+      // An agent that accepts no new connections may still be finishing its current ones, but not for long.
       return !factsOf(error).isSilence && misses < 3;
     };
     return { everySeconds: this.silenceSeconds / 3, isThere };
   }
 
-  /** @param refused The token that the agent did not take a moment ago. */
+  /** @param refused The token that the agent has just rejected. */
   async #send(agent: Agent, call: Call, body?: string, refused?: { token: string; error: Error }): Promise<Exchange> {
     const address = agent.url.href + call.path;
     const patience = call.patience === undefined ? this.#watch(agent) : call.patience + (body?.length ?? 0) / bytesPerSecond;
@@ -157,7 +157,7 @@ export class Transport {
         if (authorization !== undefined) headers.authorization = authorization;
         const url = new URL(address + queryOf(call));
         const began = now();
-        // Browsers let equal requests wait for each other, in the hope that the first one's answer can be stored.
+        // Browsers serialize identical requests, in case the first response can be cached.
         const answer = this.#start(exchange, url, { method: call.method, headers, body, signal: exchange.signal, cache: "no-store" });
         const { status } = await exchange.wait(answer, (error) => unreached(exchange.place, url, error), {
           patience: left,
@@ -179,14 +179,14 @@ export class Transport {
     }
   }
 
-  /** Calls `fetch` without `this`, which browsers demand of their own. What it throws at once is a failure like any other. */
+  /** Calls `fetch` without `this`, as browsers require. A synchronous exception is handled like any other failure. */
   async #start(exchange: Exchange, url: URL, init: RequestInit): Promise<Response> {
     const send = this.#fetch;
     return exchange.answered(await send(url, init));
   }
 
   async #ask(source: TokenSource, exchange: Exchange, refused: boolean): Promise<string> {
-    // It may well need the network that has just failed.
+    // The token function may need the network that has just failed.
     const failure = (error: unknown) =>
       noAnswer(`${exchange.place}: the token function failed (${describe(error)})`, { isUnsent: true }, error);
     let timer: ReturnType<typeof setTimeout>;
@@ -208,13 +208,13 @@ function queryOf({ query }: Call): string {
   return text;
 }
 
-/** Without the line feed that a file ends with. The message must not show it: messages get into logs. */
+/** Trims the line break that a token file ends with. The error must not show the token, because messages end up in logs. */
 function checked(token: unknown): string {
   if (typeof token === "string" && /^[ -~]+$/.test(token.trim())) return token.trim();
   throw new PatinaError("token is empty, or has characters that are not printable ASCII: pass the agent's bearer token, or none");
 }
 
-/** With undefined or NaN in it, attempts would follow each other without a pause and without an end. */
+/** With undefined or NaN in the options, retries would run forever without a pause. */
 function retrying(name: string, usual: ReconnectOptions, given?: Partial<ReconnectOptions>): ReconnectOptions {
   const take = (member: keyof ReconnectOptions) => atLeast(0, `${name}.${member}`, Math.max(given?.[member] ?? usual[member], 0));
   return { firstPause: take("firstPause"), longestPause: take("longestPause"), attempts: take("attempts") };

@@ -1,55 +1,55 @@
-// Over HTTP/1.1 a browser has six connections to a host, for all of its tabs together, and each stream takes one. So streams get only
-// some of them, and take turns where there are more: one that leaves goes on later behind its last change.
+// Over HTTP/1.1, a browser allows six connections per host across all tabs, and each stream needs one. So streams get only some of them and
+// take turns. A stream that gives up its connection later resumes after its last change.
 
 import { isInBrowser } from "./failure.ts";
 import { after, now, onAbort } from "./signals.ts";
 
-/** Of six. The others are for requests, the page's own included. */
+/** Out of six. The rest are left for requests, including the page's own. */
 const streamsInBrowser = 4;
-/** Seconds of a turn while others wait. */
+/** The length of a turn in seconds while other streams wait. */
 const turn = 0.5;
-/** The same while one waits for its first rows. */
+/** The length of a turn while a stream waits for its first rows. */
 const shortTurn = 0.05;
-/** The same for a stream that has to begin anew afterwards. It leaves only when all places are taken by such. */
+/** The length of a turn for a stream that cannot resume. It yields only if all slots are held by such streams. */
 const longTurn = 5;
-/** Milliseconds that a stream without its first rows is ahead of those that wait with it. */
+/** The priority, in milliseconds, that a stream without its first rows has over other waiting streams. */
 const headStart = 10_000;
-/** Milliseconds between looks while streams wait. */
+/** The polling interval in milliseconds while streams wait. */
 const tick = 100;
-/** Looks after which a tab that does not answer is taken for gone. */
+/** A tab that misses this many polls is considered gone. */
 const mostMissed = 20;
-/** Seconds that a tab without streams goes on listening to the others. */
+/** How many seconds a tab without streams keeps listening to the others. */
 const lingering = 10;
 
 export const turnIsOver: symbol = Symbol("another stream needs the connection");
 
-/** The right to a connection. */
+/** A stream's slot: its right to hold a connection. */
 export interface Place {
-  /** Since when the stream has its answer's head, by `now`. */
+  /** When the stream got its response headers, on the clock of `now`. */
   since?: number;
-  /** It cannot go on where it was. */
+  /** The stream cannot resume. */
   isFixed: boolean;
-  /** Whether to leave now would throw away no work. */
+  /** Whether giving up the slot now would waste no work. */
   mayLeave(): boolean;
-  /** For its request: aborts with the stream's signal, or with `turnIsOver` when the place is given to another. */
+  /** For the request. Aborts with the stream's signal, or with `turnIsOver` when the slot goes to another stream. */
   readonly signal: AbortSignal;
   release(): void;
 }
 
-/** What tabs tell each other. */
+/** The message that tabs exchange. */
 interface Report {
   tab: number;
   held: number;
   fixed: number;
   waiting: number;
-  /** Of those that wait: whether one has no rows yet, and the rank of the first. */
+  /** Describes the waiting streams: whether one has no rows yet, and the rank of the first. */
   isUrgent: boolean;
   rank: number;
 }
 
 const hosts = new Map<string, Turns>();
 
-/** Waits for a place among the streams to this host, of all clients and tabs. Undefined where there is no bound. */
+/** Waits for a slot among the streams of all clients and tabs to this host. Returns undefined if there is no limit. */
 export function takePlace(url: URL, bound: number | undefined, isUrgent: boolean, signal: AbortSignal): Promise<Place> | undefined {
   const places = bound ?? (isInBrowser && !isMultiplexed(url) ? streamsInBrowser : Infinity);
   if (places === Infinity) return;
@@ -60,7 +60,7 @@ export function takePlace(url: URL, bound: number | undefined, isUrgent: boolean
   return turns.take(isUrgent, signal);
 }
 
-/** Browsers speak HTTP/2 over TLS alone, where an agent offers it. Which protocol it is they tell only of the page's own origin. */
+/** Browsers use HTTP/2 only over TLS, where an agent offers it. They reveal the protocol only for the page's own origin. */
 function isMultiplexed(url: URL): boolean {
   if (url.protocol !== "https:") return false;
   const [page] = performance.getEntriesByType("navigation") as { nextHopProtocol?: string }[];
@@ -68,10 +68,10 @@ function isMultiplexed(url: URL): boolean {
 }
 
 /**
- * The places of one host, while this tab has or wants one.
+ * The slots of one host, while this tab holds or wants one.
  *
- * Tabs agree by reports, because pages without HTTPS have no locks. When two take the last place at once, one stream leaves after its turn.
- * Each report makes a tab look at its streams: timers of hidden tabs are slow, their messages are not.
+ * Tabs coordinate through reports, because pages without HTTPS have no Web Locks. If two take the last slot at once, one stream leaves
+ * after its turn. Each report makes a tab check its streams, because hidden tabs have throttled timers but still receive messages.
  */
 class Turns {
   readonly #tab = Math.random();
@@ -83,7 +83,7 @@ class Turns {
   #timer?: ReturnType<typeof setInterval>;
   #closing?: ReturnType<typeof after>;
   #told = "";
-  /** A frozen tab would keep its connections, and answer nobody. */
+  /** A frozen tab would keep its connections and not respond to other tabs. */
   #isFrozen = false;
 
   constructor(readonly name: string, readonly places: number) {
@@ -155,7 +155,7 @@ class Turns {
       clearTimeout(this.#closing);
       this.#closing = undefined;
     } else if (this.#channel === undefined) this.#close();
-    // A tab's only stream comes back at once after its turn, and has to know then who else waits.
+    // A tab's only stream returns immediately after its turn, and must then know which others are waiting.
     else this.#closing ??= after(lingering, () => this.#close());
   }
 
@@ -170,7 +170,7 @@ class Turns {
     this.#settle("ask");
   }
 
-  /** Those whose turn is over leave, as many as there are places missing. */
+  /** Dismisses streams whose turn is over, one for each missing slot. */
   #dismiss(): void {
     let missing = this.#isFrozen ? Infinity : this.#total("held") + this.#total("waiting") - this.places;
     const isUrgent = [this.#report(), ...this.#others.values()].some((report) => report.isUrgent);

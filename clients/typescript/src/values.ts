@@ -2,31 +2,31 @@ import { fromBase64 } from "./base64.ts";
 import { PatinaError } from "./errors.ts";
 
 /**
- * What SQLite stores, as it arrives: NULL, INTEGER and REAL, TEXT, BLOB.
+ * A SQLite value: NULL, INTEGER or REAL, TEXT, BLOB.
  *
- * An integer that a `number` cannot hold exactly (beyond 2^53 - 1, either way) arrives as a `bigint`.
+ * An integer that a `number` cannot hold exactly (a magnitude above 2^53 - 1) arrives as a `bigint`.
  */
 export type Value = null | number | bigint | string | Uint8Array;
 
 /**
- * What a statement's parameter may be. `true` and `false` are stored as 1 and 0, a number without a fraction as INTEGER, arrays and other
- * objects as JSON text, unless an `Adapter` makes something else of them.
+ * A statement parameter. `true` and `false` are stored as 1 and 0, and a whole number as INTEGER. Arrays and other objects are stored as
+ * JSON text, unless an `Adapter` converts them.
  */
 export type Parameter = Value | boolean | object;
 
-/** By position (`?`, `?1`), or by name with the sigil that it has in the SQL: `{ ":id": 1 }`. */
+/** Parameters by position (`?`, `?1`), or by name including the prefix used in the SQL: `{ ":id": 1 }`. */
 export type ParameterValues = readonly Parameter[] | { readonly [name: `${":" | "@" | "$"}${string}`]: Parameter };
 
 /** SQL, alone or with the values of its parameters. */
 export type Statement = string | readonly [sql: string, parameters?: ParameterValues];
 
-/** A row by the names of its columns. */
+/** A row, keyed by column name. */
 export type Row = Record<string, Value>;
 
-/** What is stored in place of a parameter that is an object; undefined for one that it does not know. */
+/** Converts an object parameter to the value to store. Returns undefined for objects that it does not handle. */
 export type Adapter = (value: object) => Parameter | undefined;
 
-/** A value as it travels: a BLOB is an array of integers or base64, and an integer that would lose digits an object (`parseLine`). */
+/** A value in its wire format. A BLOB is an array of integers or base64, and a large integer is an object (see `parseLine`). */
 export type Cell = null | number | string | number[] | { base64: string } | { integer: string };
 
 export function decodeCell(cell: Cell): Value {
@@ -35,7 +35,7 @@ export function decodeCell(cell: Cell): Value {
   return "base64" in cell ? fromBase64(cell.base64) : BigInt(cell.integer);
 }
 
-/** In the same array. */
+/** Decodes in place. */
 export function decodeCells(cells: Cell[]): Value[] {
   const values = cells as Value[];
   for (let index = 0; index < cells.length; index += 1) {
@@ -44,7 +44,7 @@ export function decodeCells(cells: Cell[]): Value[] {
   return values;
 }
 
-/** As SQLite does it: the second `id` is `id:1`. */
+/** As in SQLite, the second `id` becomes `id:1`. */
 export function uniqueNames(columns: string[]): string[] {
   const names = new Set<string>();
   for (const column of columns) {
@@ -55,13 +55,13 @@ export function uniqueNames(columns: string[]): string[] {
   return [...names];
 }
 
-/** How cells become an object. Throws a `PatinaError` when two columns have one name, because a value would be lost. */
+/** Returns a converter from cells to an object. Throws a `PatinaError` for duplicate column names, because a value would be lost. */
 export function objectShape<T>(columns: string[], reader?: (row: Row) => T): (cells: Cell[]) => T {
   const twice = columns.find((name, index) => columns.indexOf(name) !== index);
   if (twice !== undefined) {
     throw new PatinaError(`two columns are named ${twice}: give one another name with AS, or read the rows as arrays`);
   }
-  // A copy has all members at once, and one that is called `__proto__` as its own.
+  // A copy of this object gets all members at once, and has one named `__proto__` as an own property.
   const empty: Row = Object.fromEntries(columns.map((name) => [name, null]));
   const names = [...columns];
   return (cells) => {

@@ -5,10 +5,10 @@ import { json } from "./read.ts";
 import type { TransactionAnswer } from "./transaction.ts";
 import type { Call, Transport } from "./transport.ts";
 
-/** Keys of transactions with an unknown outcome whose agent a client remembers. The oldest go first. */
+/** How many keys of transactions with an unknown outcome a client remembers. The oldest are dropped first. */
 export const mostDoubts = 10_000;
 
-/** As `trustedForReads`. A browser does not tell a connection that was refused from an answer that was lost, so it always asks. */
+/** Like `trustedForReads`. A browser cannot tell a refused connection from a lost response, so it always probes. */
 const trustedForWrites = isInBrowser ? 0 : 1;
 
 /** An attempt that may have been committed. */
@@ -17,20 +17,20 @@ interface Doubt {
   error: Error;
 }
 
-/** Sends transactions until they are answered, and says no more of one that is not than is known (docs/reference/errors.md). */
+/** Sends transactions with retries, and reports an unknown outcome as unknown (docs/reference/errors.md). */
 export class Writer {
-  /** By key. One that has been settled keeps its agent, where alone it runs once. */
+  /** By key. A key stays bound to its agent even after the outcome is known, because only that agent knows it. */
   readonly #doubts = new Map<string, { agent: Agent; doubt?: Doubt }>();
 
   constructor(readonly transport: Transport) {}
 
-  /** @param ownKey The program's. An earlier run may have sent it, so it always goes to the same agent: the first one. */
+  /** @param ownKey The program's key. An earlier run may have sent it, so it always goes to the first agent. */
   async write(request: Call, ownKey?: string): Promise<TransactionAnswer> {
     const { transport } = this;
     // Pages without HTTPS have no `randomUUID`.
     const key = ownKey ?? crypto.getRandomValues(new Uint32Array(4)).join("-");
     if (!/^[!-~]{1,255}$/.test(key)) {
-      throw new PatinaError(`key is ${JSON.stringify(key)}, but must be 1 to 255 ASCII characters without blanks`);
+      throw new PatinaError(`key is ${JSON.stringify(key)}, but must be 1 to 255 ASCII characters without spaces`);
     }
     const call = { ...request, key };
     const earlier = this.#doubts.get(key);
@@ -49,7 +49,7 @@ export class Writer {
           return answer;
         } catch (error) {
           if (call.signal?.aborted) {
-            // It may have been on its way.
+            // The request may already have been sent.
             if (ownKey !== undefined) {
               this.#remember(key, doubt ?? { agent, error: new Error("an earlier call with this key was aborted") });
             }
@@ -61,7 +61,7 @@ export class Writer {
             throw error;
           }
           if (mayHaveRun(error)) doubt = { agent, error: failure };
-          // A token that is refused now says nothing of the attempt before.
+          // A token that is rejected now says nothing about the earlier attempt.
           else if (!mayPass(error)) throw doubt ? this.#unknown(key, doubt, failure) : error;
           transport.failed(agent, failure);
           if (isHopeless(error)) hopeless.push(agent);
@@ -75,7 +75,7 @@ export class Writer {
       }
       await transport.pause(failure, round, transport.resend, call.signal).catch((error) => {
         if (doubt && ownKey !== undefined) this.#remember(key, doubt);
-        // What the program's `onReconnect` throws says nothing of the transaction.
+        // An error from the program's `onReconnect` says nothing about the transaction.
         throw doubt && !call.signal?.aborted ? this.#unknown(key, doubt, error instanceof Error ? error : failure) : error;
       });
     }
@@ -94,7 +94,7 @@ export class Writer {
   }
 }
 
-/** Of a status from 500 on, only the agent's own says that nothing was done: a proxy may have passed the request on. */
+/** With status 500 or above, only the agent's own response proves that nothing ran. A proxy may have forwarded the request. */
 function mayHaveRun(error: unknown): boolean {
   if (error instanceof RequestError) return error.status >= 500 && !factsOf(error).isNotRun;
   return error instanceof ConnectionError && !factsOf(error).isUnsent;

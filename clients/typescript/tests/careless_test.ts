@@ -33,7 +33,7 @@ Deno.test("a page in place of a stream, as after a login has expired, is no stre
       kind === "updates" ? client.updates("a", options) : client.changes(options),
     );
     equal([events, states, asked.length], [[], ["broken"], 3]);
-    match(`${error}`, /not the JSON of an agent/);
+    match(`${error}`, /not an agent's JSON/);
   }
 });
 

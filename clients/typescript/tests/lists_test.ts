@@ -67,7 +67,7 @@ Deno.test("a list of agents", async (test) => {
     equal((await both().execute("INSERT INTO notes (id) VALUES (1)")).actor, two);
     await rejects(client.execute(count("own"), [], { key: "own" }), { name: "ConnectionError" });
     const [begin] = await take(anew, 1);
-    match(`${begin.type === "begin" && begin.reason}`, /is gone, and .* is followed now/);
+    match(`${begin.type === "begin" && begin.reason}`, /is gone, so the stream moved to/);
     // It may have moved before the row was written.
     const [moved] = await take(live, 1);
     equal(moved.length > 0 ? [moved] : await take(live, 1), [[{ id: 1 }]]);

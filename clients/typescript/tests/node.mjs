@@ -32,7 +32,7 @@ async function failure(url, options) {
   const error = await failing.execute("DELETE FROM notes", [], options).catch((error) => error);
   return `${error instanceof OutcomeUnknownError ? "unknown" : "not run"}, ${pauses} again: ${error.message}`;
 }
-match(await failure(process.argv[2]), /^not run, 0 again: .*Pass its authority/);
+match(await failure(process.argv[2]), /^not run, 0 again: .*Pass its CA certificate/);
 match(await failure(agent.url.replace("http", "https")), /^not run, 0 again: .*use http:/);
 agent.freeze();
 match(await failure(agent.url, { timeoutSeconds: 0.1 }), /^unknown, 0 again: .*silent/);

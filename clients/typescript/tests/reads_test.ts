@@ -17,7 +17,7 @@ Deno.test("a query is repeated until the program has a row", async () => {
   const { events, error } = await collect(client.query(""));
   equal([events, (error as Error).name, asked.length], [[{ a: "old" }], "ConnectionError", 1]);
   for (const page of ["<html>\n", "1\n", "null\n", '{"row":[1,[1]]}\n']) {
-    await rejects(script([says(200, page)], 0).client.query("").all(), /ConnectionError: .*not the JSON of an agent/);
+    await rejects(script([says(200, page)], 0).client.query("").all(), /ConnectionError: .*not an agent's JSON/);
   }
 });
 
@@ -115,7 +115,7 @@ Deno.test("against an agent", async (test) => {
 
   await test.step("half a character is refused by the name of its parameter", async () => {
     const half = "Party 🎉".slice(0, 7);
-    await rejects(client.execute("SELECT ?, ?", [1, half]), /^PatinaError: parameter 2 has half a character at index 6/);
+    await rejects(client.execute("SELECT ?, ?", [1, half]), /^PatinaError: parameter 2 has a lone surrogate at index 6/);
     await rejects(client.live("SELECT :a FROM notes", { ":a": "🎉".slice(1) }).next(), /parameter :a has half a character/);
     await rejects(client.execute([`SELECT '${half}'`]), /the SQL has half a character/);
     equal(JSON.parse((await client.query<{ a: string }>("SELECT ? AS a", [[half]]).one()).a), [half]);
@@ -155,7 +155,7 @@ Deno.test("against an agent", async (test) => {
   await test.step("a mistake that waiting cannot mend is told at once, with what to change", async () => {
     await using stranger = await untrusted(agent.directory);
     const mistakes: [string, RegExp][] = [
-      [`https://127.0.0.1:${stranger.addr.port}`, /Pass its authority/],
+      [`https://127.0.0.1:${stranger.addr.port}`, /Pass its CA certificate/],
       [agent.url.replace("http", "https"), /use http:\/\//],
       [agent.url.replace("//", "//me:secret@"), /url has a name or password/],
     ];

@@ -71,7 +71,7 @@ Deno.test("a subscription goes on behind the last change, however its stream end
 
 Deno.test("whatever was missed is told: by an error, or by another beginning", async () => {
   const misses: [Answer[], RegExp][] = [
-    [[{ chunks: ['{"columns":["a"]}\n{"row":[1,["x"]]}\n'] }], /before all rows had come/],
+    [[{ chunks: ['{"columns":["a"]}\n{"row":[1,["x"]]}\n'] }], /before all rows had arrived/],
     [[{ chunks: [rows, '{"change":["insert",2,["y"],6]}\n'] }], /change 6 came after change 4/],
     [[{ chunks: [rows, '{"error":"the schema changed"}\n'], end: "clean" }], /the schema changed/],
   ];

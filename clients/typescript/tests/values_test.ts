@@ -60,7 +60,7 @@ Deno.test("what JSON would lose within an object is refused, by name", () => {
   const circle: object[] = [];
   circle.push(circle);
   for (const value of [{ a: NaN }, [1n], { a: new Map() }, [new Set()], { a: Uint8Array.of(1) }, circle]) {
-    throws(() => encodeStatement(["?", { ":a": value }]), /^PatinaError: parameter :a is not to be stored/);
+    throws(() => encodeStatement(["?", { ":a": value }]), /^PatinaError: parameter :a cannot be stored/);
   }
   throws(() => encodeStatement(["?", new Array(1)]), /parameter 1 is undefined/);
   throws(() => encodeStatement(["?", new Map() as never]), /the parameters are a Map/);
@@ -72,7 +72,7 @@ Deno.test("adapters make parameters", () => {
   }
   const adapters = [isoDates, adapter(Cents, (cents) => cents.amount)];
   equal(encodeStatement(["", [new Date(0), new Cents(5n), [1]]], adapters), '["",["1970-01-01T00:00:00.000Z",5,"[1]"]]');
-  throws(() => encodeStatement(["", [new Date(NaN)]], adapters), /parameter 1 is not to be stored/);
+  throws(() => encodeStatement(["", [new Date(NaN)]], adapters), /parameter 1 cannot be stored/);
   throws(() => encodeStatement(["", [new Date(0)]]), /toISOString\(\), or make the client with adapters: \[isoDates\]/);
 });
 

@@ -1,4 +1,4 @@
-"""Where an agent is, and who asks it. What cannot be right is refused before anything is sent, and no error shows a secret."""
+"""Parses agent URLs and credentials. Invalid ones are rejected before anything is sent, and no error message contains a secret."""
 
 import os
 import re
@@ -11,13 +11,13 @@ from urllib.parse import quote, unquote, urlsplit
 DEFAULT_URL = "http://127.0.0.1:8080"
 
 Verify: TypeAlias = ssl.SSLContext | str | os.PathLike[str] | None
-"""Whose certificates are trusted: the file of an authority, or a context, which may have a client certificate. None: public authorities."""
+"""A CA certificate file, or an SSL context (which may hold a client certificate). None trusts the public CAs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Address:
     url: str
-    """Without a password."""
+    """The URL without its password."""
     host: str = "localhost"
     port: int = 80
     authority: str = "localhost"
@@ -25,7 +25,7 @@ class Address:
     has_tls: bool = False
     socket_path: str | None = None
     basic: str | None = field(default=None, repr=False)
-    """What a name and a password in the URL become, for a proxy that asks for them."""
+    """The Basic credentials from the URL's user name and password, for a proxy that requires them."""
 
 
 def address(url: str) -> Address:
@@ -39,7 +39,7 @@ def address(url: str) -> Address:
         is_good = False
     if not is_good:
         shown = re.sub("(?s)^(\\w+://)?.*@", "\\1…@", url).partition("?")[0]
-        raise ValueError(f"{shown!r} is no URL of an agent: write http://host:port, https://host:port or unix:/path")
+        raise ValueError(f"{shown!r} is not an agent's URL: use http://host:port, https://host:port or unix:/path")
     authority = (f"[{host}]" if ":" in host else host) + ("" if port is None else f":{port}")
     prefix = quote(parts.path.rstrip("/"), safe="/%:@!$&'()*+,;=")
     basic = None
@@ -51,9 +51,9 @@ def address(url: str) -> Address:
 
 def bearer(token: object) -> str:
     if not isinstance(token, str):
-        raise TypeError(f"the token is a text, or a function that gives one, not {type(token).__name__}")
+        raise TypeError(f"the token must be a string, or a function that returns one, not {type(token).__name__}")
     if not re.fullmatch("[!-~]([ -~]*[!-~])?", token):
-        raise ValueError("the token is empty, or has a line break or other characters than ASCII: strip() it, or pass None for no token")
+        raise ValueError("the token is empty, or has a line break or non-ASCII characters: strip() it, or pass None for no token")
     return f"Bearer {token}"
 
 
@@ -67,4 +67,4 @@ def tls_context(verify: Verify) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(cafile=os.fspath(verify))
     except OSError as error:
-        raise ValueError(f"verify: {os.fspath(verify)} is no file with the certificate of an authority ({error})") from None
+        raise ValueError(f"verify: {os.fspath(verify)} is not a CA certificate file ({error})") from None

@@ -1,4 +1,4 @@
-"""The agents of a client, and which of them is asked."""
+"""A client's agents, and the choice of which one gets a request."""
 
 import os
 import sys
@@ -13,9 +13,9 @@ from .waiting import Gate, Steps
 from .ways import Answer, Break, Way
 
 STATUS_AT_ONCE = 4
-"""As many requests for its health or for counts as an agent takes."""
+"""An agent's concurrency limit for health and table statistics requests."""
 MOST_DOUBTS = 10_000
-"""Keys of transactions with an unknown outcome that a client remembers. The oldest go first."""
+"""How many keys of transactions with an unknown outcome a client remembers. The oldest are dropped first."""
 
 
 class Agent:
@@ -24,21 +24,21 @@ class Agent:
         self.url = place.url
         self.way = way
         self.takes_compact = True
-        """False once it has refused the form of statements that former agents do not know, and taken the other."""
+        """False once the agent has rejected the compact statement format and accepted the plain one, as older agents do."""
         self._at_once = at_once
         self._begin()
 
     def open(self, request: Request, body: bytes | None, authorization: str | None) -> Steps[Answer]:
         self._enter_process()
         if request.lasts:
-            # Nobody may be waiting for a stream: it must keep no place from others.
+            # A stream may have no reader, so it must not occupy a slot.
             return (yield from self.way.open(request, body, authorization))
-        # As at the agent, a query counts until its answer begins. So a loop over rows may ask again.
+        # As in the agent, a query holds its slot only until the response begins, so a loop over rows can run other queries.
         gate = self._gates[request.kind]
         try:
             yield from gate.enter(request.silence)
         except TimeoutError:
-            text = f"not sent: for {request.silence:g} seconds it has waited behind other requests; ask less at once, or raise at_once"
+            text = f"not sent: it waited {request.silence:g} s behind other requests; send fewer at once, or raise at_once"
             raise Break(text, was_sent=False, is_silence=True) from None
         try:
             return (yield from self.way.open(request, body, authorization))
@@ -60,24 +60,24 @@ class Agent:
 
 
 class Doubt(NamedTuple):
-    """Of a key whose transaction had an unknown outcome. Once that is known it keeps its agent, where alone it runs once."""
+    """The state of a key whose transaction had an unknown outcome. The key stays bound to its agent, the only one that knows it."""
 
     agent: Agent
     is_open: bool
 
 
 class Agents:
-    """All requests go to one of them until it fails, so that a program reads what it has written."""
+    """Sends all requests to one agent until it fails, so that a program reads its own writes."""
 
     def __init__(self, urls: str | Iterable[str], verify: Verify, transport: Any, at_once: int, *, is_async: bool) -> None:
-        # What is neither is a URL of httpx or the like.
+        # Anything else is a URL object, such as that of httpx.
         places = [address(str(url)) for url in ([urls] if isinstance(urls, str) or not isinstance(urls, Iterable) else urls)]
         if not places:
             raise ValueError("the list of agents is empty: pass at least one URL")
         if at_once < 1:
             raise ValueError(f"at_once is {at_once}, but must be at least 1")
         if transport is not None and verify is not None:
-            raise ValueError("a transport has a verify of its own: pass one of the two")
+            raise ValueError("a transport has its own verify: pass only one of the two")
         way = _way(places, verify, transport, is_async=is_async)
         self.all = [Agent(place, way(place), at_once) for place in places]
         self.current = self.all[0]
@@ -93,7 +93,7 @@ class Agents:
         for agent in self.all:
             if agent.url == wanted:
                 return agent
-        raise ValueError(f"{wanted} is none of this client's agents: {', '.join(agent.url for agent in self.all)}")
+        raise ValueError(f"{wanted} is not one of this client's agents: {', '.join(agent.url for agent in self.all)}")
 
     def after(self, failed: Agent) -> Agent:
         following = self.all[(self.all.index(failed) + 1) % len(self.all)]
@@ -107,13 +107,13 @@ def _way(places: list[Address], verify: Verify, transport: Any, *, is_async: boo
     if transport is None and sys.platform != "win32":
         return lambda place: Sockets(place, tls if place.has_tls else None)
 
-    # Only here: to import httpx takes longer than most scripts do.
+    # Imported late, because importing httpx takes longer than most scripts run.
     import httpx
 
     from .transports import AsyncTransport, Transport
 
     if transport is None:
-        # The event loop of Windows does not say when a socket is ready.
+        # The Windows event loop does not report socket readiness.
         kind = httpx.AsyncHTTPTransport if is_async else httpx.HTTPTransport
         transport = kind(verify=tls or True, limits=httpx.Limits(max_keepalive_connections=20))
     return lambda place: AsyncTransport(place, transport) if is_async else Transport(place, transport)

@@ -1,4 +1,4 @@
-"""What is known after a request has failed, and whether and where it is sent again. docs/reference/errors.md has the table. No IO."""
+"""Decides, without I/O, whether and where a failed request is retried. The rules are in docs/reference/errors.md."""
 
 from dataclasses import dataclass
 from random import SystemRandom
@@ -8,15 +8,15 @@ from .errors import ConnectionFailed, OutcomeUnknown, PatinaError, RequestFailed
 from .messages import Request
 from .ways import Break
 
-_chance = SystemRandom()  # Processes that were forked, or that seed `random` alike, must differ too.
+_chance = SystemRandom()  # Forked processes, and those that seed `random` alike, must get different jitter.
 
 
 @dataclass(frozen=True, slots=True)
 class Reconnect:
-    """How often what broke is tried again, and the seconds in between: they double from the first to the longest.
+    """The number of retries, and the seconds between them, which double from the first pause to the longest.
 
-    Chance takes up to half of each away, so that the clients of an agent do not all come back at once. The defaults give an agent about
-    two minutes. A stream counts anew with each connection. With several agents, an attempt is one at each.
+    Jitter shortens each pause by up to half, so that an agent's clients do not all reconnect at once. The defaults retry for about two
+    minutes. A stream resets the count on each connection. With several agents, one attempt tries each of them.
     """
 
     attempts: int = 40
@@ -28,17 +28,17 @@ class Reconnect:
 
 
 RESEND = Reconnect(attempts=10, longest_pause=1.5)
-"""Five to ten seconds are enough for an agent that restarts, and not too long to learn that there is none."""
+"""Five to ten seconds: long enough for an agent to restart, and short enough to report a missing one promptly."""
 
 ONCE = Reconnect(attempts=0)
 
 
 class _Garbled(OutcomeUnknown, UnexpectedAnswer):
-    """Status 200, and no result."""
+    """A response with status 200 that contains no result."""
 
 
 def told(error: Break | PatinaError, agent: Agent, request: Request) -> PatinaError:
-    """The error for a program, which says where it happened."""
+    """Converts an internal error to the public one, which names the request."""
     where = f"{request.method} {agent.url}{request.path.partition('?')[0]}"
     if isinstance(error, Break):
         failed = ConnectionFailed(f"{where}: the connection broke ({error}): try again" if error.was_sent else f"{where}: {error}")
@@ -53,27 +53,27 @@ def may_pass(error: Break | PatinaError) -> bool:
 
 
 class Attempts:
-    """A read or a transaction on its way. It goes to `agent`; after an error it waits for `pause` seconds, and goes there again."""
+    """The retry state of a read or transaction. It is sent to `agent`; after an error, wait `pause` seconds and send it again."""
 
     def __init__(self, agents: Agents, request: Request, resend: Reconnect, only: Agent | None) -> None:
         self.agent = only or agents.current
         self.unknown: OutcomeUnknown | None = None
-        """Once an attempt may have run, this is the outcome, whatever later ones meet, until the agent says what became of it."""
+        """Set once an attempt may have run. It overrides later errors until the agent reports the real outcome."""
         self._agents = agents
         self._request = request
         self._resend = resend
         self._choices = 1 if only else len(agents.all)
         self._tried = 0
-        """Agents in this round."""
+        """The number of agents tried in this round."""
         self._rounds = 0
         self._seconds = 0.0
 
     def begin_in_doubt(self) -> None:
-        """An earlier call has sent this key here, and its outcome is still unknown."""
+        """Records that an earlier call sent this key to this agent, with an unknown outcome."""
         self.unknown = _unknown(Break("to an earlier call with this key"), self.agent, self._request)
 
     def pause(self, error: Break | PatinaError, seconds: float) -> float:
-        """Raises when it is of no use, or the attempts or the time are used up. `seconds` is how long this one took."""
+        """Raises if a retry cannot help, or the attempts or the time are used up. `seconds` is the duration of this attempt."""
         request, failed = self._request, self.agent
         may_have_run = request.key is not None and _may_have_run(error)
         if may_have_run:
@@ -84,7 +84,7 @@ class Attempts:
         if goes_on and self._choices > 1:
             following = self._agents.after(failed)
             if self.unknown:
-                self._choices = 1  # No other knows the key.
+                self._choices = 1  # No other agent knows the key.
             else:
                 self.agent = following
         self._seconds += seconds
@@ -112,7 +112,7 @@ def _unknown(error: Break | PatinaError, agent: Agent, request: Request) -> Outc
     reason = f"status {error.status}: {error.reason:.200}" if isinstance(error, RequestFailed) else str(error)
     unknown = (_Garbled if isinstance(error, UnexpectedAnswer) else OutcomeUnknown)(
         f"POST {agent.url}/v1/transactions: no answer ({reason}): the transaction may be committed or not: "
-        f"look before you write again, or send it to the same agent with key={request.key!r}"
+        f"check before you write again, or send it to the same agent with key={request.key!r}"
     )
     unknown.key, unknown.agent = request.key, agent.url
     unknown.__cause__ = error.__cause__ if isinstance(error, Break) else error

@@ -1,9 +1,10 @@
-"""DB-API 2.0 (PEP 249). An agent runs a transaction at once or not at all, and nobody can keep one open. So there are two ways:
+"""DB-API 2.0 (PEP 249). An agent runs a transaction in one request and cannot keep one open, so there are two modes:
 
-- By default what is written is gathered, and `commit` sends it as one transaction; `rollback` drops it. Until then nothing is known of it:
-  `rowcount` is -1, and to read, or to write with RETURNING, is a `NotSupportedError`.
-- With `autocommit` each statement is committed at once, and has its rows, `rowcount` and `lastrowid`. A `rollback` that would have to take
-  something back is a `NotSupportedError`.
+By default, writes are buffered. `commit` sends them as one transaction, and `rollback` discards them. Until the commit, `rowcount` is
+-1, and a read or a write with RETURNING raises `NotSupportedError`.
+
+With `autocommit`, each statement is committed immediately and has its rows, `rowcount` and `lastrowid`. A `rollback` that would have to
+undo a write raises `NotSupportedError`.
 """
 
 import builtins
@@ -30,14 +31,14 @@ paramstyle = "qmark"
 """`:name` with a mapping works as well."""
 
 sqlite_version_info = (3, 40, 0)
-"""The oldest SQLite that an agent has."""
+"""The oldest SQLite version that an agent can run with."""
 
 GATHERED_STATEMENTS = 1_000_000
-"""That a connection keeps for its next commit. An agent takes fewer at once."""
+"""The most statements that a connection buffers for one commit. An agent's own limit is lower."""
 
 
 class Warning(builtins.Warning):  # noqa: A001 - the name is PEP 249's
-    """Something has not done what its name says."""
+    """An operation did not have the effect that its name implies."""
 
 
 class Error(errors.PatinaError):
@@ -52,23 +53,23 @@ class InterfaceError(Error):
 
 
 class DatabaseError(Error):
-    """The base of the others."""
+    """The base of the errors that come from the database."""
 
 
 class DataError(DatabaseError):
-    """A value does not fit SQLite."""
+    """SQLite cannot store a value."""
 
 
 class OperationalError(DatabaseError):
-    """The agent is not reached, or cannot do it now."""
+    """The agent is unreachable, or cannot run the statement now."""
 
 
 class CommitUnknown(OperationalError, errors.OutcomeUnknown):
-    """The transaction may be committed or not, and no rollback changes that."""
+    """The transaction may or may not be committed. A rollback does not change that."""
 
 
 class RowsLost(OperationalError, errors.RowsLost):
-    """The statement is committed, and what it has returned is gone. After errors other than these two, nothing has run."""
+    """The statement is committed, but its rows are lost. After any error other than this and `CommitUnknown`, nothing has run."""
 
 
 class IntegrityError(DatabaseError):
@@ -76,7 +77,7 @@ class IntegrityError(DatabaseError):
 
 
 class InternalError(DatabaseError):
-    """Is never raised."""
+    """Never raised."""
 
 
 class ProgrammingError(DatabaseError):
@@ -84,7 +85,7 @@ class ProgrammingError(DatabaseError):
 
 
 class NotSupportedError(DatabaseError):
-    """An agent cannot do that; the text says what to do in its place."""
+    """Agents do not support the operation. The message suggests an alternative."""
 
 
 Date, Time, Timestamp, Binary = datetime.date, datetime.time, datetime.datetime, bytes
@@ -96,7 +97,7 @@ def TimeFromTicks(ticks: float) -> datetime.time:  # noqa: N802 - the name is PE
 
 
 STRING, BINARY, NUMBER, DATETIME, ROWID = "STRING", "BINARY", "NUMBER", "DATETIME", "ROWID"
-"""In SQLite values have types, and columns of results have none: `description` says None, as that of `sqlite3` does."""
+"""In SQLite, values have types but result columns do not, so `description` reports None, as in `sqlite3`."""
 
 _ERRORS_BY_CODE: dict[str, type[DatabaseError]] = {
     "bad_request": ProgrammingError,
@@ -170,7 +171,7 @@ def connect(url: str | Iterable[str] = DEFAULT_URL, *, autocommit: bool = False,
 
 
 class Connection:
-    """As a context it commits, or after an error rolls back, and is then closed."""
+    """As a context manager, it commits (or rolls back after an error) and then closes."""
 
     Warning, Error, InterfaceError, DatabaseError, DataError = Warning, Error, InterfaceError, DatabaseError, DataError
     OperationalError, IntegrityError, InternalError = OperationalError, IntegrityError, InternalError
@@ -182,11 +183,11 @@ class Connection:
         self._autocommit = autocommit
         self._gathered: list[Checked] = []
         self._count = 0
-        """Of the statements since the last commit or rollback, gathered or run."""
+        """The number of statements, buffered or run, since the last commit or rollback."""
         self._has_failed = False
-        """The last commit has, and nothing was written or rolled back since."""
+        """True if the last commit failed, and nothing was written or rolled back since."""
         self._last: tuple[Transaction, ...] = ()
-        """With several agents, what a read waits for."""
+        """With several agents, the transactions that a read must wait for."""
 
     @property
     def autocommit(self) -> bool:
@@ -196,7 +197,7 @@ class Connection:
     def autocommit(self, value: bool) -> None:
         if value != self._autocommit:
             if self._gathered:
-                raise ProgrammingError("statements are gathered: commit or roll back before autocommit is changed")
+                raise ProgrammingError("statements are buffered: commit or roll back before changing autocommit")
             self._autocommit, self._count, self._has_failed = value, 0, False
 
     def cursor(self) -> "Cursor":
@@ -207,10 +208,10 @@ class Connection:
         return self.cursor().execute(operation, parameters)
 
     def commit(self) -> None:
-        """Errors of what was gathered come here. After one, nothing is gathered any more, and to commit once more is an error, too."""
+        """Raises the errors of the buffered statements. A failure empties the buffer, and a second commit then fails too."""
         self._check()
         if self._has_failed:
-            raise ProgrammingError("the last commit has failed, and its statements are not kept: execute them anew, or roll back")
+            raise ProgrammingError("the last commit has failed, and its statements are not kept: execute them again, or roll back")
         gathered, self._gathered, self._count = self._gathered, [], 0
         if gathered:
             self._has_failed = True
@@ -224,7 +225,7 @@ class Connection:
             raise NotSupportedError(f"nothing is rolled back: with autocommit, what {count} statement(s) have written is committed")
 
     def close(self) -> None:
-        """Drops what is gathered."""
+        """Discards the buffered statements."""
         self.closed, self._gathered = True, []
         self.client.close()
 
@@ -258,13 +259,13 @@ class Connection:
             self._has_failed = False
 
     def _checked(self, operation: str, rows: list[Parameters]) -> list[Checked]:
-        """At once, so that an error is this statement's, and the program may go on to change its parameters."""
+        """Encodes immediately, so that an error is raised for this statement and the program may change its parameters afterwards."""
         with _translated():
             return values.statements([(operation, rows[0]) if len(rows) == 1 else Many(operation, rows)], (), self.client._session.adapters)
 
 
 class Cursor:
-    """The rows of a SELECT are read as they are fetched."""
+    """A DB-API cursor. The rows of a SELECT are streamed as they are fetched."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -272,7 +273,7 @@ class Cursor:
         self.description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
         self.rowcount = -1
         self.lastrowid: int | None = None
-        """With autocommit, after an INSERT into a table with rowids that is no upsert."""
+        """Set with autocommit, after an INSERT (but not an upsert) into a table with rowids."""
         self._rows: Iterator[Row] | None = None
         self._answer: Generator[Row, None, None] | None = None
         self._is_closed = False
@@ -287,7 +288,7 @@ class Cursor:
         return self
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Self:
-        """In one transaction, also with autocommit."""
+        """Runs in one transaction, even with autocommit."""
         words = self._begin(operation)
         if words[0] not in sql.WRITES:
             raise ProgrammingError("executemany is for INSERT, UPDATE and DELETE")
@@ -351,7 +352,7 @@ class Cursor:
         self._forget()
         self.description, self.rowcount, self.lastrowid = None, -1, None
         if not isinstance(operation, str) or not (words := sql.words(operation)):
-            raise ProgrammingError(f"{operation!r:.100} is no statement")
+            raise ProgrammingError(f"{operation!r:.100} is not a statement")
         if words[0] in ("CREATE", "DROP", "ALTER"):
             raise NotSupportedError(f"{words[0]} is not allowed: tables are declared in the schema files of the agents (db.schema_paths)")
         if words[0] in ("BEGIN", "COMMIT", "END") or (words[0] == "ROLLBACK" and "TO" not in words):
@@ -364,7 +365,7 @@ class Cursor:
         connection = self.connection
         if connection._gathered:
             raise NotSupportedError(
-                "a read would not see what is gathered for the next commit, and an agent keeps no transaction open: "
+                "a read would not see the writes buffered for the next commit, and an agent keeps no transaction open: "
                 "commit first, read before you write, or use autocommit"
             )
         reader = RowReader(as_tuples)
@@ -379,7 +380,7 @@ class Cursor:
             if "RETURNING" in words:
                 raise NotSupportedError("RETURNING needs autocommit: without it, a statement does not run before the commit")
             return connection._gather(operation, rows)
-        # All clients of an agent write by one connection: where nothing is inserted, its last rowid is another's.
+        # All clients of an agent share one write connection, so if nothing is inserted, the last rowid is another client's.
         has_rowid = len(rows) == 1 and words[0] in ("INSERT", "REPLACE") and "UPDATE" not in words
         statements = connection._checked(operation, rows)
         if has_rowid:
@@ -393,10 +394,10 @@ class Cursor:
         connection._count += bool(done.rows_affected)
         self.rowcount = done.rows_affected if words[0] in sql.WRITES else -1
         if done.rows_lost:
-            raise RowsLost("the statement is committed, but its first answer was lost, and its rows with it: read them anew")
+            raise RowsLost("the statement is committed, but its first answer was lost, and its rows with it: read them again")
         if has_rowid and done.rows_affected:
             before, after = done.rows_each[0][0][0], done.rows_each[-1][0][0]
-            # A table without rowids leaves the value as it was. So does a new row that happens to have the same rowid.
+            # The value is unchanged for a table without rowids, but also for a new row that happens to have the same rowid.
             self.lastrowid = after if after != before or self._has_rowids(sql.insert_target(operation)) else None
         first = 1 if has_rowid else 0
         if rows and done.columns_each[first]:
@@ -404,7 +405,7 @@ class Cursor:
         return None
 
     def _has_rowids(self, table: str | None) -> bool:
-        """False if the agent does not say: the INSERT is committed, and must not look as if it had failed."""
+        """Returns False if the agent does not respond: the INSERT is committed and must not appear to have failed."""
         question = "SELECT wr FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE"
         try:
             return self.connection.client.query(question, [table]).all() == [(0,)]
@@ -418,8 +419,8 @@ class Cursor:
     def _fetch(self, count: int | None) -> list[Row]:
         self._check()
         if self._rows is None:
-            raise ProgrammingError("there is nothing to fetch: the last statement gives no rows, or has failed")
-        rows, self._rows = self._rows, None  # After an error, the rest of the rows must not look like none.
+            raise ProgrammingError("there is nothing to fetch: the last statement returns no rows, or has failed")
+        rows, self._rows = self._rows, None  # After an error, the remaining rows must not look like an empty result.
         with _translated():
             found = list(islice(rows, count))
         self._rows = rows

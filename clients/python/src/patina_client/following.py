@@ -1,4 +1,4 @@
-"""Streams as programs see them: they can be waited for with a limit, and ended from outside."""
+"""The public stream types, which can be read with a timeout and closed from another thread or task."""
 
 import asyncio
 import os
@@ -28,17 +28,17 @@ class _Reading(Generic[T]):
 
     @property
     def closed(self) -> bool:
-        """True once it or its client was closed, or it has raised an error."""
+        """True once the stream or its client is closed, or the stream has raised an error."""
         return self._is_closed
 
     @property
     def broken(self) -> PatinaError | None:
-        """Why there is no connection at present; None while there is one. It is noticed, and mended, only while the stream is read."""
+        """Why the stream is disconnected, or None if it is connected. It detects a failure and reconnects only while it is being read."""
         return self._stream.broken if self._stream else None
 
     @property
     def agent(self) -> str | None:
-        """The URL of the agent that told the last event."""
+        """The URL of the agent that sent the last event."""
         return self._stream.agent if self._stream else None
 
     def _step(self) -> None:
@@ -56,7 +56,7 @@ class _Reading(Generic[T]):
 
 
 class Events(_Reading[T], Generator[T, None, None]):
-    """What a stream tells. Nothing is asked of the agent before the first event is."""
+    """The events of a stream. It connects when the first event is requested."""
 
     def __init__(self, batches: Batches[T], stream: Stream[T]) -> None:
         super().__init__(batches, stream)
@@ -65,7 +65,7 @@ class Events(_Reading[T], Generator[T, None, None]):
         self._process = os.getpid()
 
     def get(self, timeout: float | None = None) -> T | None:
-        """The next event; None when there is none within `timeout` seconds, or the stream is `closed`. Nothing is missed by that."""
+        """Returns the next event, or None if none arrives within `timeout` seconds or the stream is `closed`. No event is lost."""
         limit = deadline(timeout)
         if not self._reading.acquire(timeout=-1 if limit == NEVER else max(0, limit - monotonic())):
             return None
@@ -76,7 +76,7 @@ class Events(_Reading[T], Generator[T, None, None]):
                     if is_late:
                         return None
                     block(self._wait, limit, self._bell)
-                    # Before `_is_closed` is looked at: who still finds the socket here may shut it.
+                    # Cleared before `_is_closed` is checked, because `close` may shut down any socket that it finds here.
                     self._wait, is_late = None, monotonic() >= limit
                 else:
                     self._step()
@@ -87,7 +87,7 @@ class Events(_Reading[T], Generator[T, None, None]):
                 self.close()
 
     def close(self) -> None:
-        """Ends the stream, and with it the loop over it. Any thread may call it, and a handler of signals."""
+        """Ends the stream and any loop over it. Safe to call from any thread and from a signal handler."""
         self._is_closed = True
         if self._reading.acquire(blocking=False):
             try:
@@ -98,7 +98,7 @@ class Events(_Reading[T], Generator[T, None, None]):
         self._bell.put(None)
         if (wait := self._wait) and wait.socket and self._process == os.getpid():
             with suppress(OSError):
-                socket.socket.shutdown(wait.socket, socket.SHUT_RDWR)  # Not that of TLS, whose state is the reader's.
+                socket.socket.shutdown(wait.socket, socket.SHUT_RDWR)  # Bypasses the TLS layer, whose state belongs to the reader.
 
     def send(self, value: None) -> T:
         if (event := self.get()) is None:
@@ -117,21 +117,21 @@ class Events(_Reading[T], Generator[T, None, None]):
 
 
 class AsyncEvents(_Reading[T], AsyncGenerator[T, None]):
-    """The same for asyncio. A wait for the next event may be cancelled, as by `asyncio.timeout`: the stream goes on, and misses nothing."""
+    """`Events` for asyncio. A wait for the next event may be cancelled, for example by `asyncio.timeout`, without losing an event."""
 
     _bell: asyncio.Future[None] | None = None
 
     async def get(self, timeout: float | None = None) -> T | None:  # noqa: ASYNC109 - as in the other client
-        """The next event; None when there is none within `timeout` seconds, or the stream is `closed`."""
+        """Returns the next event, or None if none arrives within `timeout` seconds or the stream is `closed`."""
         return self._ready.popleft() if await self._fill(deadline(timeout)) else None
 
     def close(self) -> None:
-        """Ends the stream, and with it the loop over it. Any task may call it."""
+        """Ends the stream and any loop over it. Safe to call from any task."""
         self._is_closed = True
         if self._bell:
             ring(self._bell)
         else:
-            with suppress(ValueError):  # A listener of this stream calls, and `_fill` does it afterwards.
+            with suppress(ValueError):  # If one of this stream's callbacks is the caller, `_fill` closes it afterwards.
                 self._batches.close()
 
     async def aclose(self) -> None:

@@ -1,11 +1,11 @@
-"""Reads one answer of HTTP/1.1, from the pieces in which it comes. No IO."""
+"""An incremental parser, without I/O, for one HTTP/1.1 response."""
 
 import re
 
 from .ways import Break
 
 HEAD_BYTES = 64 << 10
-"""Of the head, and of a line between chunks."""
+"""The size limit for the headers, and for a line between chunks."""
 
 _STATUS = re.compile(r"HTTP/1\.([01]) ([0-9]{3})(?: |$)")
 _LENGTH = re.compile(r"[0-9]{1,18}")
@@ -15,22 +15,22 @@ _CHUNK = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(?:;.*)?")
 class AnswerReader:
     def __init__(self) -> None:
         self.status = 0
-        """0 until the head is whole."""
+        """0 until the headers are complete."""
         self.headers: dict[str, str] = {}
         self.is_whole = False
         self.keeps_connection = False
         self._rest = b""
         self._is_chunked = False
         self._left: int | None = None
-        """Bytes of the body, or of the chunk; None for a body that ends with its connection."""
+        """The remaining bytes of the body or chunk. None if the body ends with the connection."""
         self._line = "size"
-        """Which one comes next between chunks."""
+        """The kind of line expected next between chunks."""
 
     def take(self, data: bytes) -> bytes:
-        """What these bytes have of the body. No bytes: the connection has ended."""
+        """Returns the body bytes in `data`. Empty `data` means that the connection has ended."""
         if not data:
             if not self.status or self._left is not None:
-                raise Break("the connection ended in the middle of the answer" if self.status else "the connection ended")
+                raise Break("the connection ended in the middle of the response" if self.status else "the connection ended")
             self.is_whole = True
             return b""
         data, self._rest = self._rest + data, b""
@@ -67,7 +67,7 @@ class AnswerReader:
         for line in lines:
             name, _, value = line.partition(":")
             name, value = name.lower(), value.strip()
-            # Two lengths that differ are no length then, and a "close" is not hidden by a second field.
+            # Joining makes two different lengths invalid, and keeps a second header from hiding a "close".
             headers[name] = value if headers.get(name, value) == value else f"{headers[name]}, {value}"
         if status in (204, 304):
             self._left = 0
@@ -112,4 +112,4 @@ class AnswerReader:
 
 
 def _malformed(text: str | bytes) -> Break:
-    return Break(f"what came is not HTTP: {text[:60]!r}; check the address", is_final=True)
+    return Break(f"the response is not HTTP: {text[:60]!r}; check the address", is_final=True)

@@ -1,4 +1,4 @@
-"""What both clients do, as work that says what it waits for."""
+"""The logic that both clients share, written as generators that yield what they wait for."""
 
 import inspect
 import logging
@@ -26,7 +26,7 @@ OnBroken: TypeAlias = Callable[[PatinaError], object] | None
 OnBack: TypeAlias = Callable[[], object] | None
 
 REFUSAL_BYTES = 1 << 20
-"""What is read of an answer that is no success."""
+"""How much of an error response is read."""
 MISSED_HEARTBEATS = 3
 
 LOGGER = logging.getLogger("patina_client")
@@ -63,7 +63,7 @@ class Session:
 
     def close(self) -> None:
         self._is_closed = True
-        # The set itself must not be gone through while other threads add to it.
+        # Copies the set, because other threads may add to it.
         for stream in [each() for each in list(self.streams.data)]:  # type: ignore[attr-defined]
             if stream is not None:
                 stream.close()
@@ -80,7 +80,7 @@ class Session:
     ) -> Steps[Transaction]:
         request = messages.execute(body, self.timeout, key, wait, wait_timeout)
         agents = self.agents
-        # A key of the program's may have been sent before, and only the agent that got it then knows.
+        # The program may have sent its key before, and only the agent that received it knows the outcome.
         earlier = agents.doubts.get(key)
         only = agents.named(agent) if agent else None if key is None else earlier.agent if earlier else agents.all[0]
         if messages.is_nothing(body):
@@ -95,19 +95,19 @@ class Session:
             agents.remember(request.key, Doubt(attempts.agent, is_open=True))
             raise
         except RequestFailed as error:
-            # 422 says nothing of the statements that an earlier call had under this key.
+            # A 422 says nothing about the statements that an earlier call sent with this key.
             if is_in_doubt and error.status != 422:
                 agents.remember(key, Doubt(attempts.agent, is_open=False))
             raise
         except BaseException as error:
-            # A cancelled task, or Ctrl-C: it may have been on its way.
+            # A cancelled task or Ctrl-C: the request may already have been sent.
             if key is not None and not isinstance(error, Exception):
                 agents.remember(key, Doubt(attempts.agent, is_open=True))
             raise
         if is_in_doubt:
             agents.remember(key, Doubt(attempts.agent, is_open=False))
         if not agent:
-            agents.current = attempts.agent  # Also after it had failed: the next read must find what was written.
+            agents.current = attempts.agent  # Even if this agent failed earlier, the next read must see the write.
         return done
 
     def ready(self) -> Steps[bool]:
@@ -129,7 +129,7 @@ class Session:
             except (Break, PatinaError) as error:
                 pause = self._pause(attempts, error, began)
             except Exception as error:
-                # Of a token function, say. It must not hide that the transaction may have run.
+                # An error from a token function, for example, must not hide that the transaction may have run.
                 if attempts.unknown:
                     raise attempts.unknown from error
                 raise
@@ -162,7 +162,7 @@ class Session:
         if agent:
             stream.agent = self.agents.named(agent).url
         elif after is not None and len(self.agents.all) > 1:
-            raise ValueError("the id of a change means something at one agent only: pass as agent= the `agent` of the stream that told it")
+            raise ValueError("a change id is valid on one agent only: pass the `agent` of the stream that delivered it as agent=")
         return stream
 
     def follow(self, stream: Stream[T], on_broken: OnBroken, on_back: OnBack) -> Batches[T]:
@@ -196,7 +196,7 @@ class Session:
                 pause = 0.0
                 if was_open or not moves or tried >= len(self.agents.all):
                     tried, pause = 0, stream.pause(failed, self.resend)
-                # The agent that has the place gets one more chance, unless it hangs.
+                # The agent that holds the stream's position gets one more attempt, unless it hangs.
                 if moves and (not was_open or (isinstance(error, Break) and error.is_silence)):
                     agent = self.agents.after(agent)
             is_news, stream.broken = not stream.broken, failed
@@ -206,7 +206,7 @@ class Session:
             yield from sleep(pause)
 
     def _events(self, stream: Stream[T], answer: Answer) -> Batches[T]:
-        # Former agents are silent for as long as nothing happens.
+        # Older agents send no heartbeats.
         beats = answer.headers.get("patina-heartbeat", "")
         silence = MISSED_HEARTBEATS * int(beats) if self._heartbeat and beats.isdecimal() and len(beats) < 5 and int(beats) else None
         if events := list(stream.open(answer.headers)):
@@ -233,9 +233,9 @@ class Session:
         return pause
 
     def _open(self, agent: Agent, request: Request) -> Steps[Answer]:
-        """One attempt, as far as the head of an answer with status 200."""
+        """Makes one attempt, up to the headers of a response with status 200."""
         if self._is_closed:
-            raise RuntimeError("the client is closed: make another one")
+            raise RuntimeError("the client is closed: create a new one")
         authorization = agent.address.basic or (self._authorization if self._ask_token is None else (yield from self._new_token()))
         may_ask_anew = self._ask_token is not None and not agent.address.basic
         is_compact = was_compact = request.former is not None and agent.takes_compact
@@ -278,12 +278,12 @@ def _whole(answer: Answer, silence: float | None, limit: float = float("inf")) -
 
 
 def _is_about_form(error: RequestFailed) -> bool:
-    """As former agents and Corrosion refuse statements that they cannot read, before any of them runs."""
+    """Whether an older agent or Corrosion rejected the statement format, which happens before any statement runs."""
     return error.status in (400, 422) and not error.code and not error._is_agents and "idempotency-key" not in error.reason
 
 
 def _tell(log: logging.Logger, listener: Callable[..., object] | None, *arguments: object) -> None:
-    """What a listener raises is not the stream's fault, and must not end it."""
+    """Calls a callback. An exception from it must not end the stream."""
     try:
         if listener:
             listener(*arguments)

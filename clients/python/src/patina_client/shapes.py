@@ -1,4 +1,4 @@
-"""Makes of rows what a program wants: dicts, objects, and objects whose fields are checked."""
+"""Converts rows to dicts, objects, or objects with type-checked fields."""
 
 import dataclasses
 import datetime
@@ -18,7 +18,7 @@ from .values import Adapters, Row
 T = TypeVar("T")
 
 Maker: TypeAlias = Callable[[tuple[str, ...]], Callable[[Row], T] | None]
-"""Given the names of the columns, what makes something of a row; None where it stays a tuple."""
+"""Takes the column names and returns a row converter, or None if rows stay tuples."""
 
 Convert: TypeAlias = Callable[[Any], Any]
 
@@ -29,7 +29,7 @@ def as_tuples(_: tuple[str, ...]) -> Callable[[Row], Row] | None:
 
 def as_dicts(columns: tuple[str, ...]) -> Callable[[Row], dict[str, Any]]:
     if len(set(columns)) < len(columns):
-        raise ValueError(f"two columns have the same name in {columns}: name them apart with AS")
+        raise ValueError(f"two columns have the same name in {columns}: rename one with AS")
     return lambda values: dict(zip(columns, values, strict=True))
 
 
@@ -44,7 +44,7 @@ def as_objects(kind: Callable[..., T]) -> Callable[[tuple[str, ...]], Callable[[
 
 
 def as_typed(kind: type[T], converters: Adapters) -> Callable[[tuple[str, ...]], Callable[[Row], T]]:
-    """The same, with each value made what its field is declared as."""
+    """Like `as_objects`, but converts each value to the declared type of its field."""
     has_fields = dataclasses.is_dataclass(kind) or typing.is_typeddict(kind) or issubclass(kind, tuple)
     hints = typing.get_type_hints(kind) if has_fields else typing.get_type_hints(kind.__init__) | typing.get_type_hints(kind)
 
@@ -125,7 +125,7 @@ def _converter(hint: Any, converters: Adapters) -> Convert:
         return _converter(hint.__supertype__, converters)
     if isinstance(hint, type) and issubclass(hint, Enum):
         return hint
-    raise TypeError(f"nothing says how a value becomes {hint}: pass typed() the converters {{that class: a function}}")
+    raise TypeError(f"there is no converter for {hint}: pass typed() the converters {{that class: a function}}")
 
 
 def _first_of(parts: tuple[Any, ...], choices: list[Convert]) -> Convert:

@@ -1,4 +1,4 @@
-"""The library's own way to an agent: HTTP/1.1 over sockets that never block, and so belong to no thread and no event loop."""
+"""The built-in transport: HTTP/1.1 over non-blocking sockets, which are not tied to a thread or an event loop."""
 
 import errno
 import os
@@ -21,11 +21,11 @@ from .ways import CONNECT_SECONDS, Break
 
 IDLE_CONNECTIONS = 64
 IDLE_SECONDS = 30.0
-"""Less than proxies and the agent keep a connection without a request."""
+"""Shorter than the idle timeouts of proxies and the agent."""
 PIECE_BYTES = 64 << 10
 
 OPTIONS = [(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1), (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)]
-"""Former agents send no heartbeats. After 30 seconds of silence of their host, the system says that the connection is gone."""
+"""Older agents send no heartbeats, so TCP keepalive detects a host that has been silent for 30 seconds."""
 if sys.platform == "linux":
     OPTIONS += [
         (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15),
@@ -37,7 +37,7 @@ _LATER = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 class Sockets:
-    """Each request under way has a connection for itself. Their number has no bound here: a stream keeps its one for days."""
+    """A connection pool with one connection per active request. It is unbounded, because a stream may keep its connection for days."""
 
     def __init__(self, address: Address, tls: ssl.SSLContext | None) -> None:
         self._idle: deque[tuple[socket.socket, float]] = deque()
@@ -46,7 +46,7 @@ class Sockets:
         self._is_closed = False
         self._last_good: object = None
         self._fields = f" HTTP/1.1\r\nhost: {address.authority}\r\nuser-agent: patina-client\r\ncontent-type: application/json\r\n"
-        self._fields += "accept-encoding: identity\r\n"  # Without the field a proxy may compress (RFC 9110, 12.5.3).
+        self._fields += "accept-encoding: identity\r\n"  # Without this header, a proxy may compress the response (RFC 9110, 12.5.3).
 
     def open(self, request: Request, body: bytes | None, authorization: str | None) -> Steps["SocketAnswer"]:
         head = f"{request.method} {self._address.prefix}{request.path}{self._fields}"
@@ -73,7 +73,7 @@ class Sockets:
             self._idle.append((connection, monotonic() + IDLE_SECONDS))
 
     def forget(self) -> None:
-        # To close a descriptor says nothing to the other side while another process has it, with TLS as without.
+        # Closing a descriptor sends nothing to the peer while another process shares it, with or without TLS.
         with suppress(IndexError):
             while True:
                 self._idle.pop()[0].close()
@@ -91,7 +91,7 @@ class Sockets:
             except IndexError:
                 return None
             try:
-                # One that the agent has closed must be found out before a transaction is sent: afterwards nobody knows.
+                # Detect a closed connection before sending a transaction on it; afterwards the outcome would be unknown.
                 if monotonic() < until:
                     connection.recv(1)
             except _LATER:
@@ -117,7 +117,7 @@ class Sockets:
         try:
             found = look_up(flags=socket.AI_NUMERICHOST)
         except socket.gaierror:
-            # A resolver that does not answer takes 5 seconds before the next one is asked.
+            # The system waits 5 seconds for a silent name server before it tries the next.
             found = yield from in_thread(look_up, deadline(3 * CONNECT_SECONDS))
         return sorted(((each[0], each[4]) for each in found), key=lambda each: each[1] != self._last_good)
 
@@ -184,7 +184,7 @@ class SocketAnswer:
             except _LATER as later:
                 writes = not isinstance(later, ssl.SSLWantReadError)
             except OSError:
-                break  # Who refuses a request may close before all of it is there: the answer says why.
+                break  # A server may reject a request and close before it has read all of it. The response gives the reason.
             if monotonic() >= until:
                 raise ways.silent(silence)
             yield Wait(until, self._connection, writes)
@@ -209,7 +209,7 @@ class SocketAnswer:
         assert connection
         while True:
             self._check_process()
-            # Also when there is something: an event loop has others to serve. TLS keeps nothing back, its records are smaller than a piece.
+            # Yield even if data is ready, to be fair to other tasks. TLS buffers nothing, because a record is smaller than one read.
             yield Wait(until, connection, writes)
             self._check_process()
             try:
@@ -219,7 +219,7 @@ class SocketAnswer:
                 writes = isinstance(later, ssl.SSLWantWriteError)
             except OSError as error:
                 raise ways.broken(error) from error
-            # Only after a look at the socket: while the program did not read, the agent was not silent.
+            # Check the deadline only after reading: time in which the program did not read is not silence from the agent.
             if monotonic() >= until:
                 raise ways.silent(silence)
         piece = self._reader.take(data)
@@ -230,4 +230,4 @@ class SocketAnswer:
 
     def _check_process(self) -> None:
         if self._process != os.getpid():
-            raise Break("it is that of the process from which this one was forked")
+            raise Break("the connection belongs to the parent of this forked process")

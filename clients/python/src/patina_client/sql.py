@@ -1,4 +1,4 @@
-"""The little that the library has to know of a statement's text."""
+"""Minimal SQL tokenizing: only what the library needs to know about a statement."""
 
 import re
 
@@ -9,14 +9,14 @@ _LEXEME = re.compile(
     rf"|(?P<parameter>\?[0-9]*|[:@$](?:::)*{_LETTER}(?:{_LETTER}|::)*(?:\([^\s)]*\))?)|{_LETTER}+|\.",
     re.DOTALL,
 )
-"""Comments, quoted texts, parameters, words and dots, as SQLite's tokenizer delimits them."""
+"""Matches comments, quoted text, parameters, words and dots, as SQLite's tokenizer does."""
 
 READS = frozenset({"SELECT", "VALUES", "PRAGMA", "EXPLAIN"})
 WRITES = frozenset({"INSERT", "REPLACE", "UPDATE", "DELETE"})
 
 
 def words(sql: str) -> list[str]:
-    """Those outside of parentheses, quotes and comments, in capitals, from the one on that says what the statement does."""
+    """Returns the words outside parentheses, quotes and comments, in upper case, starting at the statement's verb."""
     found: list[str] = []
     depth, last = 0, ""
     for match in _TOKEN.finditer(sql):
@@ -38,7 +38,7 @@ def gives_rows(sql: str) -> bool:
 
 
 def parameters(sql: str) -> list[str]:
-    """The parameters as they are written, such as `:id` or `?`, each once."""
+    """Returns the distinct parameters as they are written, such as `:id` or `?`."""
     return list(dict.fromkeys(match[0] for match in _LEXEME.finditer(sql) if match["parameter"]))
 
 

@@ -1,7 +1,7 @@
-"""The dialect of SQLAlchemy: `create_engine("patina://127.0.0.1:8080")`. It is SQLite's, over `dbapi`, whose two ways to write hold here.
+"""The SQLAlchemy dialect: `create_engine("patina://127.0.0.1:8080")`. It is the SQLite dialect on top of `dbapi`, with its two modes.
 
-`patina://:TOKEN@host:port/prefix?tls=true&verify=ca_cert.pem&timeout=10`, or `patina://?unix=/run/patina/api.sock`. `connect_args` takes
-all options of `Client`.
+URLs look like `patina://:TOKEN@host:port/prefix?tls=true&verify=ca_cert.pem&timeout=10` or `patina://?unix=/run/patina/api.sock`.
+`connect_args` accepts all options of `Client`.
 """
 
 import re
@@ -15,21 +15,21 @@ from sqlalchemy.engine import URL
 from . import dbapi
 
 GATHERING = "SERIALIZABLE"
-"""What is gathered runs alone, at its agent. Reads before it are no part of it."""
+"""Buffered writes run in isolation on their agent. Earlier reads are not part of the transaction."""
 
 _AGENTS_OWN = re.compile("__patina|__crsql_|^crsql|^__corro")
-"""Names that no schema may have."""
+"""Names that are reserved for the agent."""
 
 
 class PatinaDialect(SQLiteDialect):
-    # The name stays "sqlite": what programs and libraries do for SQLite is right here.
+    # The dialect's name stays "sqlite", so that other libraries treat it as SQLite.
     driver = "patina"
     supports_statement_cache = True
     returns_native_bytes = True
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        # Of what is gathered nobody knows yet how many rows it changes.
+        # The row counts of buffered statements are not known yet.
         knows = options.get("isolation_level") == "AUTOCOMMIT"
         self.supports_sane_rowcount = self.supports_sane_multi_rowcount = knows
 
@@ -75,17 +75,17 @@ class PatinaDialect(SQLiteDialect):
         try:
             dbapi_connection.commit()
         except BaseException:
-            # SQLAlchemy itself refuses a second commit, but may hand the connection on without a rollback.
+            # SQLAlchemy rejects a second commit itself, but may reuse the connection without a rollback.
             if not dbapi_connection.closed:
                 dbapi_connection.rollback()
             raise
 
     def do_rollback(self, dbapi_connection: Any) -> None:
-        # SQLAlchemy rolls back whenever a connection is left without a commit: an error here would hide the program's own.
+        # SQLAlchemy rolls back whenever a connection is released without a commit. An error here would hide the program's own.
         try:
             dbapi_connection.rollback()
         except dbapi.NotSupportedError as error:
-            warnings.warn(f"{error}; commit() says that this is meant", dbapi.Warning, stacklevel=2)
+            warnings.warn(f"{error}; call commit() to show that this is intended", dbapi.Warning, stacklevel=2)
 
     def is_disconnect(self, e: Exception, connection: Any, cursor: Any) -> bool:
         return isinstance(e, dbapi.InterfaceError) and "connection is closed" in str(e)
@@ -102,6 +102,6 @@ class PatinaDialect(SQLiteDialect):
         return [name for name in names if sqlite_include_internal or not _AGENTS_OWN.search(name)]
 
     def _get_table_pragma(self, connection: Any, pragma: str, table_name: str, schema: str | None = None) -> Any:
-        # A PRAGMA may answer from the schema as a connection has last seen it. To read sqlite_master has it look again.
+        # A PRAGMA may use the connection's cached schema. Reading sqlite_master refreshes it.
         query = f"SELECT * FROM pragma_{pragma}(?, ?) WHERE EXISTS (SELECT 1 FROM sqlite_master)"
         return connection.exec_driver_sql(query, (table_name, schema or "main")).fetchall()

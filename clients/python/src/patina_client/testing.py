@@ -16,10 +16,9 @@ START_SECONDS = 60.0
 
 
 class LocalAgent:
-    """An agent of its own on loopback, with these tables, in a folder that is removed when it is closed. It is ready when this returns.
+    """A private agent on loopback with the given tables. It is ready when the constructor returns, and `close` removes its directory.
 
-    The executable is `executable`, the one that the environment names as `PATINA`, or `patina` of the path. With `join` it is of one
-    cluster with that agent.
+    It runs `executable`, else `$PATINA`, else `patina` from `PATH`. With `join`, it forms a cluster with that agent.
     """
 
     def __init__(self, schema: str, *, join: "LocalAgent | None" = None, executable: str | os.PathLike[str] | None = None) -> None:
@@ -27,7 +26,7 @@ class LocalAgent:
         self._process: subprocess.Popen[bytes] | None = None
         self._folder = tempfile.TemporaryDirectory(prefix="patina-")
         self.directory = Path(self._folder.name)
-        """Has `patina.db`, `config.toml` and `agent.log`."""
+        """Contains `patina.db`, `config.toml` and `agent.log`."""
         try:
             (self.directory / "schema.sql").write_text(schema, encoding="utf-8")
             for left in reversed(range(STARTS)):
@@ -43,7 +42,7 @@ class LocalAgent:
             raise
 
     def start(self) -> None:
-        """Again, after `kill`: with the same data and at the same URL."""
+        """Restarts the agent after `kill`, with the same data and URL."""
         self.kill()
         log = self.directory / "agent.log"
         with log.open("wb") as file:
@@ -63,7 +62,7 @@ class LocalAgent:
         raise PatinaError(f"the agent has not started: {log.read_text(errors='replace')[-2000:]}")
 
     def kill(self) -> None:
-        """As a crash: nothing is finished."""
+        """Kills the agent without a clean shutdown, like a crash."""
         if self._process:
             self._process.kill()
             self._process.wait()

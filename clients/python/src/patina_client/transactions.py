@@ -1,4 +1,4 @@
-"""What a transaction that is committed has done."""
+"""The result of a committed transaction."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -14,18 +14,18 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Durable:
-    """How far a transaction had spread when its answer was sent."""
+    """Which nodes had stored a transaction when the agent responded."""
 
     enough: bool
-    """Whether as many nodes have it as `wait` asked for."""
+    """Whether as many nodes confirmed it as `wait` asked for."""
     has: tuple[UUID, ...]
-    """The other nodes that have it on their disks."""
+    """The other nodes that have stored it on disk."""
     missing: tuple[UUID, ...]
-    """Those that were asked and have not said so. It gets there later."""
+    """The nodes that have not confirmed it yet. They receive it later."""
 
 
 class LostRows(tuple[Row, ...]):
-    """Stands for the rows of a statement that the agent has not kept. Whoever looks at them is told so, and never finds none."""
+    """A placeholder for rows that the agent did not keep. Any access raises `RowsLost`, so it is never mistaken for an empty result."""
 
     def _refuse(self, *_: object) -> NoReturn:
         raise RowsLost(
@@ -45,52 +45,52 @@ class LostRows(tuple[Row, ...]):
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """A transaction that is committed."""
+    """A committed transaction."""
 
     rows_affected: int
-    """By all statements together."""
+    """The total for all statements."""
     rows_affected_each: tuple[int, ...]
-    """By each statement."""
+    """The count for each statement."""
     version: int | None
-    """Which of the actor's versions it is; None when no replicated row changed."""
+    """The actor's version number for this transaction. None if no replicated row changed."""
     actor: UUID
     """The node that wrote it."""
     rows_each: tuple[tuple[Row, ...], ...] = ()
-    """What each statement gave: a SELECT, or one with RETURNING."""
+    """The rows that each statement returned (SELECT or RETURNING)."""
     repeated: bool = False
-    """Whether it had run already, under the same key."""
+    """Whether the transaction had already run under the same key."""
     durable: Durable | None = None
-    """Who else has it; None unless `wait` asked for that."""
+    """Which other nodes have it. None without `wait`."""
     columns_each: tuple[tuple[str, ...], ...] = field(default=(), compare=False, repr=False)
-    """The names of what each statement gave, also where that was no row."""
+    """The column names of each statement, even if it returned no rows."""
 
     @property
     def rows_lost(self) -> bool:
-        """True when the answer is a repeated one, and the first had over 64 KiB of rows. To ask for them is a `RowsLost`."""
+        """True for a repeated response whose rows exceeded 64 KiB. Accessing the rows then raises `RowsLost`."""
         return any(isinstance(rows, LostRows) for rows in self.rows_each)
 
     @property
     def rows(self) -> list[Row]:
-        """What all statements together gave."""
+        """The rows of all statements."""
         return [row for rows in self.rows_each for row in rows]
 
     @property
     def columns(self) -> tuple[str, ...]:
-        """Those of the last statement that has any."""
+        """The column names of the last statement that has columns."""
         if self.rows_lost:
             LostRows()._refuse()
         return next(filter(None, reversed(self.columns_each)), ())
 
     def dicts(self) -> list[dict[str, Any]]:
-        """`rows`, each by the names of its columns."""
+        """Returns `rows` as dicts keyed by column name."""
         return self._made(as_dicts)
 
     def into(self, kind: Callable[..., T]) -> list[T]:
-        """`rows`, as `Rows.into` makes them."""
+        """Returns `rows`, converted as by `Rows.into`."""
         return self._made(as_objects(kind))
 
     def typed(self, kind: type[T], converters: Adapters = NO_ADAPTERS) -> list[T]:
-        """`rows`, as `Rows.typed` makes them."""
+        """Returns `rows`, converted as by `Rows.typed`."""
         return self._made(as_typed(kind, converters))
 
     def _made(self, maker: Callable[[tuple[str, ...]], Callable[[Row], T]]) -> list[T]:

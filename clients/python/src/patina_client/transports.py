@@ -1,4 +1,4 @@
-"""Ways through a transport of httpx that the program has brought."""
+"""Adapters for an httpx transport that the program supplies."""
 
 import asyncio
 import os
@@ -19,7 +19,7 @@ from .waiting import Promise, Steps, deadline
 from .ways import CONNECT_SECONDS, Break
 
 LAST_PIECES = 16
-"""What may be left to read of an answer that is closed."""
+"""How many remaining pieces of a closed response are drained."""
 
 
 def _request(address: Address, request: Request, body: bytes | None, authorization: str | None) -> httpx.Request:
@@ -56,7 +56,7 @@ def _as_breaks(silence: float | None) -> Iterator[None]:
 
 
 def _drop_connections(transport: object) -> bool:
-    """httpx has no word for it. To close them would be felt by the process or event loop whose they are."""
+    """httpx has no API for this. Closing the connections would affect the process or event loop that owns them."""
     pool: Any = getattr(transport, "_pool", None)
     if not hasattr(pool, "_connections"):
         return False
@@ -65,7 +65,7 @@ def _drop_connections(transport: object) -> bool:
 
 
 class TransportAnswer:
-    """Asks somebody for one piece after the other, the head first."""
+    """A response that is pulled piece by piece from a worker, headers first."""
 
     status: int
     headers: Mapping[str, str]
@@ -78,13 +78,13 @@ class TransportAnswer:
 
     def begin(self, request: Request, sent: httpx.Request) -> Steps["TransportAnswer"]:
         try:
-            # The transport keeps the time itself, and says what it was at when that ran out. This is for one that does not.
+            # The transport enforces its own timeouts and reports the phase. This limit is for a transport that does not.
             response = yield from self._next(request.silence, 3 * CONNECT_SECONDS)
         except BaseException:
             self.close()
             raise
         if request.lasts:
-            sent.extensions["timeout"]["read"] = None  # Only the head says whether silence means anything.
+            sent.extensions["timeout"]["read"] = None  # Only the response headers tell whether the agent sends heartbeats.
         self._response, self.status, self.headers = response, response.status_code, response.headers
         return self
 
@@ -98,7 +98,7 @@ class TransportAnswer:
 
     def _next(self, silence: float | None, more: float) -> Steps[Any]:
         if self._process != os.getpid():
-            raise Break("it is that of the process from which this one was forked")
+            raise Break("the connection belongs to the parent of this forked process")
         promise = Promise()
         self._ask(promise)
         with _as_breaks(silence):
@@ -117,7 +117,7 @@ class Transport:
         if not request.lasts:
             return TransportAnswer(lambda promise: promise.keep_with(following), lambda _: pieces.close()).begin(request, sent)
 
-        # Nothing interrupts a transport that waits, so a stream has a thread to do that.
+        # A blocked transport cannot be interrupted, so each stream waits on its own thread.
         wanted: SimpleQueue[Promise | None] = SimpleQueue()
 
         def serve() -> None:
@@ -170,7 +170,7 @@ class AsyncTransport:
 
         def end(_: object) -> None:
             if not task.cancelling():
-                with suppress(RuntimeError):  # Its loop is closed.
+                with suppress(RuntimeError):  # Its event loop is closed.
                     task.cancel()
 
         return TransportAnswer(ask, end).begin(request, sent)
@@ -180,7 +180,7 @@ class AsyncTransport:
         self._tasks = set()
 
     def close(self) -> None:
-        """`aclose` does it."""
+        """Does nothing; see `aclose`."""
 
     async def aclose(self) -> None:
         self._enter_loop()
@@ -197,7 +197,7 @@ class AsyncTransport:
     async def _close_stale(self) -> None:
         if self._is_stale:
             self._is_stale = False
-            with suppress(RuntimeError):  # Their loop is closed.
+            with suppress(RuntimeError):  # Their event loop is closed.
                 await self._transport.aclose()
 
     async def _serve(self, request: httpx.Request, wanted: asyncio.Queue[Promise]) -> None:
@@ -225,7 +225,7 @@ class AsyncTransport:
 
 
 async def _unwind(pieces: AsyncIterator[bytes]) -> None:
-    """The generators of httpx are nested, and complain when a loop that ends closes all at once. An error ends them in order."""
+    """The nested generators of httpx warn if a finishing event loop closes them all at once. An exception unwinds them in order."""
     with suppress(Exception):
         async with asyncio.timeout(0.1):
             for _ in range(LAST_PIECES):

@@ -1,6 +1,7 @@
-"""What lets one text serve both clients: work is a generator that says what it waits for, and each client waits in its own way.
+"""Lets both clients share one implementation: an operation is a generator that yields what it waits for, and each client waits in its own
+way.
 
-Work that waits loses nothing when its client stops waiting: so a stream can be waited for with a limit, and goes on afterwards.
+A suspended operation keeps its state when the client stops waiting, so a stream can be read with a timeout and continue afterwards.
 """
 
 import asyncio
@@ -19,11 +20,11 @@ T = TypeVar("T")
 
 NEVER = float("inf")
 LONGEST_WAIT = 3600.0
-"""Seconds of one call of the system, which takes no arbitrary numbers. The work then asks again."""
+"""The most seconds for one system call, which does not accept arbitrarily large timeouts. The operation then waits again."""
 
 
 class Promise:
-    """A value that another thread or task brings."""
+    """A value that another thread or task will provide."""
 
     def __init__(self) -> None:
         self.is_kept = False
@@ -45,7 +46,7 @@ class Promise:
             self.keep(value)
 
     def wait(self, until: float = NEVER) -> "Steps[Any]":
-        """The value, or its error; `TimeoutError` when the time has come."""
+        """Returns the value or raises its error. Raises `TimeoutError` at the deadline."""
         while not self.is_kept:
             if monotonic() >= until:
                 raise TimeoutError
@@ -56,7 +57,7 @@ class Promise:
 
 
 class Wait(NamedTuple):
-    """Go on when the socket is ready, the promise is kept or the time has come. Earlier does no harm."""
+    """Resume when the socket is ready, the promise is fulfilled or the deadline passes. A spurious wake-up is harmless."""
 
     until: float
     socket: "socket.socket | None" = None
@@ -65,10 +66,10 @@ class Wait(NamedTuple):
 
 
 Steps: TypeAlias = Generator[Wait, None, T]
-"""Work with one result."""
+"""An operation with one result."""
 
 Batches: TypeAlias = Generator[Wait | list[T], None, None]
-"""Work that gives rows or events while it goes on."""
+"""An operation that yields batches of rows or events."""
 
 
 def deadline(seconds: float | None) -> float:
@@ -96,12 +97,12 @@ def in_task(awaitable: Awaitable[T], until: float) -> Steps[T]:
         value: T = yield from promise.wait(until)
         return value
     finally:
-        with suppress(RuntimeError):  # Its loop is closed.
+        with suppress(RuntimeError):  # Its event loop is closed.
             task.cancel()
 
 
 def block(wait: Wait, limit: float = NEVER, bell: SimpleQueue[None] | None = None) -> None:
-    """Waits in this thread. Whoever puts something into `bell` ends a wait that is not for a socket."""
+    """Blocks this thread. Putting an item into `bell` ends any wait that is not for a socket."""
     seconds = max(0.0, min(min(wait.until, limit) - monotonic(), LONGEST_WAIT))
     if wait.socket:
         poll = select.poll()
@@ -118,7 +119,7 @@ def block(wait: Wait, limit: float = NEVER, bell: SimpleQueue[None] | None = Non
 
 
 async def park(wait: Wait, limit: float = NEVER, bell: asyncio.Future[None] | None = None) -> None:
-    """Waits in this task, or until somebody rings the `bell`. Nothing stays with the event loop, so the next wait may be in another."""
+    """Suspends this task until the wait ends or `bell` is rung. Nothing stays registered, so the next wait may use another event loop."""
     loop = asyncio.get_running_loop()
     bell = bell or loop.create_future()
     until = min(wait.until, limit)
@@ -140,8 +141,8 @@ async def park(wait: Wait, limit: float = NEVER, bell: asyncio.Future[None] | No
 
 
 def ring(bell: asyncio.Future[None]) -> None:
-    """From any thread."""
-    with suppress(RuntimeError):  # Its loop is closed.
+    """Wakes the task that waits in `park`. Safe to call from any thread."""
+    with suppress(RuntimeError):  # Its event loop is closed.
         bell.get_loop().call_soon_threadsafe(_ring, bell)
 
 
@@ -184,7 +185,7 @@ def each(batches: Batches[T]) -> Generator[T, None, None]:
 
 
 def gather(batches: Batches[T], count: float = NEVER) -> Steps[list[T]]:
-    """All that the work gives; it is left as soon as there are `count` or more."""
+    """Collects the operation's items, and stops as soon as there are at least `count`."""
     found: list[T] = []
     try:
         for item in batches:
@@ -200,15 +201,15 @@ def gather(batches: Batches[T], count: float = NEVER) -> Steps[list[T]]:
 
 
 class Gate:
-    """Lets so many pass at once, of all threads and event loops; the others wait in their order."""
+    """A FIFO semaphore that is shared by all threads and event loops."""
 
     def __init__(self, places: int) -> None:
         self._free = places
         self._waiting: deque[Promise] = deque()
-        self._lock = threading.RLock()  # The collector may end abandoned work, which leaves, at any moment.
+        self._lock = threading.RLock()  # The garbage collector may release an abandoned slot at any time.
 
     def enter(self, seconds: float | None) -> Steps[None]:
-        """`TimeoutError` when there is no place in time."""
+        """Raises `TimeoutError` if no slot becomes free in time."""
         with self._lock:
             if self._free:
                 self._free -= 1

@@ -1,4 +1,4 @@
-"""What a way to an agent is: `sockets` has the library's own, `transports` those through httpx."""
+"""The transport interface. `sockets` has the built-in implementation, and `transports` those that use httpx."""
 
 import ssl
 from collections.abc import Mapping
@@ -8,18 +8,18 @@ from .messages import Request
 from .waiting import Steps
 
 CONNECT_SECONDS = 5.0
-"""For each address of a name, and once more to agree on TLS."""
+"""The timeout for each address of a host, and again for the TLS handshake."""
 
 
 class Break(Exception):
-    """There is no answer, or no more of it. Programs see a `ConnectionFailed` or an `OutcomeUnknown` in its place."""
+    """The response is missing or incomplete. Programs see it as `ConnectionFailed` or `OutcomeUnknown`."""
 
     def __init__(self, reason: str, *, was_sent: bool = True, is_final: bool = False, is_silence: bool = False) -> None:
         super().__init__(reason)
         self.was_sent = was_sent
-        """False only where it is certain that the agent has not got the request."""
+        """False only if the agent certainly did not receive the request."""
         self.is_final = is_final
-        """Waiting does not mend it."""
+        """True if a retry cannot help."""
         self.is_silence = is_silence
 
 
@@ -28,23 +28,23 @@ class Answer(Protocol):
     headers: Mapping[str, str]
 
     def read(self, silence: float | None) -> Steps[bytes]:
-        """The next piece of the body; empty at its end."""
+        """Returns the next piece of the body, or empty bytes at its end."""
 
     def close(self) -> None: ...
 
 
 class Way(Protocol):
     def open(self, request: Request, body: bytes | None, authorization: str | None) -> Steps[Answer]:
-        """Sends a request, and waits for the head of its answer."""
+        """Sends a request and waits for the response headers."""
 
     def forget(self) -> None:
-        """This is a child of the process whose connections these are: let go of them without a word to the agent."""
+        """Called in a forked child: drops the parent's connections without sending anything to the agent."""
 
     def close(self) -> None: ...
 
 
 def silent(seconds: float | None) -> Break:
-    return Break(f"nothing came for {seconds or 0:g} seconds", is_silence=True)
+    return Break(f"no data arrived for {seconds or 0:g} seconds", is_silence=True)
 
 
 def broken(error: BaseException) -> Break:
@@ -57,7 +57,7 @@ def not_connected(error: BaseException) -> Break:
 
 
 def _of_tls(error: BaseException | None, *, is_connected: bool) -> Break | None:
-    # Not by `__context__`, which leads on to whatever the program is handling. httpcore has the cause as an argument.
+    # Not through `__context__`, which leads to whatever the program is handling. httpcore passes the cause as an argument.
     while error and not isinstance(error, ssl.SSLError):
         error = error.__cause__ or next((each for each in error.args if isinstance(each, BaseException)), None)
     if not isinstance(error, ssl.SSLError):
@@ -66,8 +66,8 @@ def _of_tls(error: BaseException | None, *, is_connected: bool) -> Break | None:
     if isinstance(error, ssl.SSLCertVerificationError):
         advice = 'pass its authority, as in verify="ca_cert.pem", and call the agent by a name or address that its certificate has'
     elif "ALERT" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason):
-        # With TLS 1.3 a client hears this only after it has sent its request, which nobody has read.
-        advice = "the agent wants a client certificate of its authority: pass an ssl.SSLContext that has one as verify="
+        # With TLS 1.3, the client gets this alert only after sending its request, which the agent has not read.
+        advice = "the agent requires a client certificate signed by its CA: pass an ssl.SSLContext that has one as verify="
     elif not is_connected and reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "UNSUPPORTED_PROTOCOL"):
         advice = "this address does not speak HTTPS: try http://"
     else:

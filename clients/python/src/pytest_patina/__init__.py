@@ -1,6 +1,6 @@
-"""Patina in pytest: the fixtures `patina_cluster` and `patina`, and their types.
+"""The pytest plug-in: the fixtures `patina_cluster` and `patina`, and their types.
 
-Every run of pytest imports this package, so it is not part of `patina_client`, and a name is imported when somebody asks for it.
+Every pytest run imports this package, so it is separate from `patina_client` and imports its names lazily.
 
 PYTEST_DONT_REWRITE: there is no assertion here.
 """

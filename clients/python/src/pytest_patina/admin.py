@@ -1,4 +1,4 @@
-"""Asks an agent over its admin socket (docs/reference/admin-socket.md), which needs no token whatever a test has configured."""
+"""Talks to an agent's admin socket (docs/reference/admin-socket.md), which never needs a token."""
 
 import json
 import os
@@ -8,18 +8,18 @@ from typing import Any
 
 SOCKET = "admin.sock"
 Versions = dict[str, list[tuple[int, int]]]
-"""By writer, the first and the last of each run of versions."""
+"""The version ranges (first, last) of each writer."""
 
 
 class Refused(OSError):
-    """The agent answered with an error, or not to the end."""
+    """The agent responded with an error, or its response was cut off."""
 
 
 def ask(directory: Path, command: object, timeout: float) -> list[Any]:
-    """The documents of the answer."""
+    """Returns the JSON documents of the response."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(timeout)
-        # The path of a socket may have 107 bytes, and those of pytest's folders have more at times.
+        # A socket path is limited to 107 bytes, and pytest's directories are sometimes longer.
         folder = os.open(directory, os.O_RDONLY)
         try:
             connection.connect(f"/proc/self/fd/{folder}/{SOCKET}")
@@ -37,11 +37,11 @@ def ask(directory: Path, command: object, timeout: float) -> list[Any]:
                         documents.append(document)
                     case {"Error": {"msg": message}}:
                         raise Refused(message)
-    raise Refused("the answer broke off")
+    raise Refused("the response was cut off")
 
 
 def versions(state: dict[str, Any]) -> Versions:
-    """What a node has whole, of its answer to `{"Sync": "Generate"}`. What it has only heard of may be lost with its writer."""
+    """The complete versions in a response to `{"Sync": "Generate"}`. Versions that a node only knows of may be lost with their writer."""
     found: Versions = {}
     for actor, head in state["heads"].items():
         holes = [(hole["start"], hole["end"]) for hole in state["need"].get(actor, ())]

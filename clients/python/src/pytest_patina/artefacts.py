@@ -1,4 +1,4 @@
-"""What a test leaves for people: a folder of its own, which the properties of a JUnit report name."""
+"""Test artefacts: one directory per test, which is named in the properties of the JUnit report."""
 
 import hashlib
 import re
@@ -12,11 +12,11 @@ from .cluster import OPEN
 
 NAME_CHARACTERS = 120
 LOG_LINES = 30
-"""So many of each agent are shown with a failure; the folder has all."""
+"""How many log lines of each agent are shown with a failure. The directory has the full logs."""
 
 
 def folder(item: pytest.Item, name: str) -> Path:
-    """Makes one below that of the test, which is the same in every run and no other test's."""
+    """Creates a subdirectory of the test's directory, whose path is unique to the test and the same in every run."""
     root = options.reports(item.config)
     try:
         root.mkdir(parents=True)
@@ -32,7 +32,7 @@ def folder(item: pytest.Item, name: str) -> Path:
 
 
 def attach_logs(item: pytest.Item, report: pytest.TestReport) -> None:
-    """Of all clusters that are open. Never raises for a file: in a hook that would end the whole run."""
+    """Attaches the logs of all open clusters. Ignores file errors, because an exception in a hook would abort the whole run."""
     if not OPEN:
         return
     try:

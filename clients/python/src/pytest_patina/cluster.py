@@ -1,4 +1,4 @@
-"""Real agents on loopback, with a network that a test can cut."""
+"""Real agents on loopback, with a network that a test can partition."""
 
 import contextlib
 import os
@@ -22,17 +22,17 @@ AnyPath = str | os.PathLike[str]
 Paths = AnyPath | Iterable[AnyPath]
 
 OPEN: "list[Cluster]" = []
-"""Those whose logs a test gets that fails now, whatever fixture they belong to."""
+"""The open clusters of all fixtures. A failing test gets their logs."""
 
 
 class Cluster:
-    """Agents that know each other and are ready when this returns. They end with `close`, or with this process, however that ends.
+    """A cluster of agents that is ready when the constructor returns. The agents end with `close`, or whenever this process ends.
 
     - `nodes`: 1 to 64.
-    - `schema`: schema files or folders of them. `sql`: the text of one more.
-    - `settings`: for the configuration of every agent, such as `{"db.local_keys": ["notes"]}`.
-    - `timeout`: seconds that it may take to start, stop or settle; then comes a `ClusterError`.
-    - `directory`: an empty one for the agents' files, which stay. Without it they are removed.
+    - `schema`: schema files or directories. `sql`: additional schema text.
+    - `settings`: configuration for every agent, such as `{"db.local_keys": ["notes"]}`.
+    - `timeout`: the seconds allowed to start, stop or settle, after which `ClusterError` is raised.
+    - `directory`: an empty directory in which the agents' files are kept. Without it they are removed.
     """
 
     def __init__(
@@ -80,7 +80,7 @@ class Cluster:
 
     @property
     def clients(self) -> list[Client]:
-        """One for each node, which asks no other."""
+        """One client per node, which talks only to that node."""
         return [node.client for node in self.nodes]
 
     @property
@@ -88,18 +88,18 @@ class Cluster:
         return [node.url for node in self.nodes]
 
     def settle(self, timeout: float | None = None) -> None:
-        """Waits until all running nodes take each other for alive and have the same transactions; in a partition, those of each side.
+        """Waits until all running nodes see each other as alive and have the same transactions. In a partition, this applies to each side.
 
-        What was acknowledged before is then seen by queries at all of them, unless only nodes have it that are down or cut off.
-        While somebody goes on writing, that moment may not come.
+        Afterwards, queries on all of them see every write that was acknowledged earlier, unless only stopped or unreachable nodes have
+        it. The cluster may never settle while writes continue.
         """
         __tracebackhide__ = True
         wait(self._unsettled, self._timeout if timeout is None else timeout, "the cluster has not settled")
 
     def partition(self, *sides: Node | int | Iterable[Node | int]) -> None:
-        """From now on nodes hear only those of their side. All that are not named are one more side. Clients reach every node.
+        """Lets nodes reach only those on their own side. The unnamed nodes form one more side. Clients still reach every node.
 
-        `partition(0)` cuts one off; `partition([0, 1], [2, 3])`. It takes the place of an earlier partition.
+        `partition(0)` isolates one node, and `partition([0, 1], [2, 3])` splits four. It replaces any earlier partition.
         """
         __tracebackhide__ = True
         places = [0] * len(self)
@@ -155,19 +155,19 @@ class Cluster:
             side = self._sides[node.number]
             try:
                 members = node._ask({"Cluster": "AllMembers"})
-                # A client has its answer a moment before the node hears of the transaction: until then this is an error.
+                # A client gets its response just before the node learns of the transaction. Until then, this check fails.
                 node._ask({"Sync": "CheckBookieConsistency"})
                 has = admin.versions(node._ask({"Sync": "Generate"})[0])
             except OSError as error:
                 return f"{node} says: {error}"
             alive = {member["address"] for member in members if member["state"] == "alive"}
             if unknown := [other for other in running if self._sides[other.number] == side and other._address not in alive]:
-                return f"{node} does not take {unknown[0]} for alive"
+                return f"{node} does not see {unknown[0]} as alive"
             if wants_ready and not any(member["self"] and member["caught_up"] for member in members):
                 return f"{node} has not caught up"
             other, theirs = first.setdefault(side, (node, has))
             if has != theirs:
-                return f"{other} and {node} do not have the same transactions; does somebody still write?"
+                return f"{other} and {node} do not have the same transactions; are writes still running?"
         return None
 
 

@@ -1,4 +1,4 @@
-"""Ends child processes when this one ends, also by SIGKILL."""
+"""Ends child processes when this process ends, even by SIGKILL."""
 
 import contextlib
 import os
@@ -13,10 +13,10 @@ File = int | IO[bytes]
 
 
 class Lifeline:
-    """A process group, whose first member waits for the end of a pipe from us, and then kills all.
+    """A process group whose leader waits for our end of a pipe to close, and then kills the group.
 
-    The kernel's own signal at the death of a parent would come when the thread ends that started a child, and not reach its children.
-    Ctrl-C does not reach the group either: agents are there for the fixtures that are torn down after it.
+    The kernel's parent-death signal is unsuitable: it fires when the starting thread ends, and does not reach grandchildren. Ctrl-C does
+    not reach the group, so the agents are still there when fixtures are torn down.
     """
 
     def __init__(self) -> None:
@@ -30,7 +30,7 @@ class Lifeline:
         )
 
     def close(self) -> None:
-        # Until it is waited for, its number is no other group's.
+        # Until the leader is reaped, no other group can have its id.
         if self._keeper.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._keeper.pid, signal.SIGKILL)

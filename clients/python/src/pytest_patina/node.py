@@ -1,4 +1,4 @@
-"""One agent of a cluster, through all its starts."""
+"""One agent of a cluster, across restarts."""
 
 import socket
 import subprocess
@@ -15,47 +15,47 @@ from .lifeline import Lifeline
 from .relay import LOOPBACK, Relay
 
 LOG_END_BYTES = 8_000
-"""So much of a log is in a message."""
+"""How much of a log is included in an error message."""
 PAUSE_SECONDS = 0.02
 OWN_KEYS = (
     *("db.path", "db.schema_paths", "api.bind_addr", "api.addr", "admin.uds_path", "admin.path", "gossip.plaintext"),
     *("gossip.bind_addr", "gossip.addr", "gossip.external_addr", "gossip.client_addr", "gossip.bootstrap", "gossip.cluster_id"),
 )
-"""What makes the agents one cluster behind the relay, in all spellings: no test may set it."""
+"""The keys, in all spellings, that make the agents one cluster behind the relay. Tests may not set them."""
 TOKEN_KEYS = tuple(f"api.{table}.{key}" for table in ("authorization", "authz") for key in ("bearer-token", "bearer", "bearer_token"))
 """All spellings that an agent accepts."""
 
 
 class ClusterError(PatinaError):
-    """An agent does not start or stop, has ended by itself, or the cluster does not settle in time."""
+    """An agent failed to start or stop, exited unexpectedly, or the cluster did not settle in time."""
 
 
 def wait(obstacle: Callable[[], str | None], timeout: float, goal: str) -> None:
-    """Until there is no obstacle."""
+    """Waits until `obstacle` returns None."""
     __tracebackhide__ = True
     until = time.monotonic() + timeout
     while found := obstacle():
         if time.monotonic() >= until:
-            raise ClusterError(f"{goal} within {timeout:g} s: {found}. On a slow machine give it more, with --patina-timeout")
+            raise ClusterError(f"{goal} within {timeout:g} s: {found}. On a slow machine, raise --patina-timeout")
         time.sleep(PAUSE_SECONDS)
 
 
 class Node:
-    """An agent with a folder of its own. Its data, `url` and `client` stay the same when it is started again."""
+    """An agent with its own directory. Its data, `url` and `client` stay the same across restarts."""
 
     def __init__(
         self, number: int, directory: Path, settings: Mapping[str, object], executable: str, timeout: float, relay: Relay, line: Lifeline
     ) -> None:
         self.number = number
-        """From 0, as in scenarios."""
+        """Counted from 0, as in scenarios."""
         self.directory = directory
-        """Has `patina.db`, `config.toml` and `agent.log`, the log of all starts."""
+        """Contains `patina.db`, `config.toml` and `agent.log`, which covers all starts."""
         self._executable, self._timeout, self._relay, self._lifeline = executable, timeout, relay, line
         self._process: subprocess.Popen[bytes] | None = None
         self._log_start = 0
         directory.mkdir()
         (directory / "agent.log").touch()
-        # Bound, and never listening: the agent may bind beside it, and the system gives the port to nobody else while the agent is down.
+        # Bound but never listening. The agent can bind the same port, and no other program gets it while the agent is down.
         self._reserved = socket.socket()
         self._reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self._reserved.bind((LOOPBACK, 0))
@@ -74,7 +74,7 @@ class Node:
             "gossip.plaintext": True,
             "gossip.external_addr": self._address,
             "gossip.bootstrap": [f"{LOOPBACK}:{port}" for other, port in enumerate(relay.ports) if other != number],
-            # No two clusters of this machine have the same, so a datagram that strays to a port's next owner joins nothing.
+            # Unique among this machine's clusters, so a stray datagram to a port's next owner cannot join two of them.
             "gossip.cluster_id": relay.ports[0],
         }
 
@@ -86,24 +86,24 @@ class Node:
         return self._process is not None and self._process.poll() is None
 
     def start(self) -> None:
-        """Returns when the agent answers, which is before it has caught up: `settle` waits for that. Does nothing while it runs."""
+        """Returns when the agent responds; use `settle` to wait until it has caught up. Does nothing if it is running."""
         __tracebackhide__ = True
         if not self.is_running:
             self._launch()
             self._await_start()
 
     def stop(self) -> None:
-        """SIGTERM: the agent says goodbye to the others. Returns when it has ended."""
+        """Sends SIGTERM, so that the agent leaves the cluster gracefully, and waits for it to exit."""
         __tracebackhide__ = True
         try:
             if process := self._process:
                 process.terminate()
-                wait(lambda: "it still runs" if process.poll() is None else None, self._timeout, f"{self} has not stopped")
+                wait(lambda: "it is still running" if process.poll() is None else None, self._timeout, f"{self} has not stopped")
         finally:
             self.kill()
 
     def kill(self) -> None:
-        """SIGKILL, as a crash: nothing is finished, and what was acknowledged stays."""
+        """Sends SIGKILL, like a crash. Acknowledged writes survive."""
         self._relay.connect(self.number, None)
         if self._process:
             self._process.kill()
@@ -117,7 +117,7 @@ class Node:
         self.start()
 
     def log(self) -> str:
-        """All that the agent has logged, in all its starts."""
+        """Returns the agent's log from all its starts."""
         return (self.directory / "agent.log").read_text(encoding="utf-8", errors="replace")
 
     @property
@@ -158,7 +158,7 @@ class Node:
         return None
 
     def _is_wanted(self) -> bool:
-        """False when the test has stopped it; an error when it has ended otherwise."""
+        """Returns False if the test stopped the agent. Raises if it exited for any other reason."""
         __tracebackhide__ = True
         if self._process and (code := self._process.poll()) is not None:
             how = f"signal {-code}" if code < 0 else f"exit code {code}"

@@ -1,4 +1,4 @@
-"""What the command line and the ini file say."""
+"""Reads options from the command line and the ini file."""
 
 import os
 from collections.abc import Callable
@@ -17,7 +17,7 @@ def ini_folder(config: pytest.Config) -> Path:
 
 
 def _given(config: pytest.Config, name: str) -> tuple[str, Path]:
-    """The text, and the folder from which it leads if it is a path. A test may have changed the working directory."""
+    """Returns the value, and the directory that it is relative to if it is a path. A test may have changed the working directory."""
     if text := config.getoption(f"patina_{name}"):
         return text, config.invocation_params.dir
     return str(config.getini(f"patina_{name}")), ini_folder(config)

@@ -1,4 +1,4 @@
-"""What a simulation has shown."""
+"""The result of a simulation."""
 
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -9,23 +9,23 @@ from typing import Any
 class Failure:
     seed: int
     checks: dict[str, str]
-    """What each check that objects says, by its name."""
+    """The message of each failed check, by name."""
 
 
 @dataclass(frozen=True)
 class Outcome:
     runs: int
-    """How many seeds have run: the first failure ends a swarm."""
+    """How many seeds ran. A swarm stops at the first failure."""
     failure: Failure | None
     report: Path | None
-    """`report.html` of the failing seed, else of the first; None when that run ends its process, or never ends."""
+    """`report.html` of the failing seed, else of the first. None if that run crashes or hangs."""
     metrics: dict[str, float] = field(repr=False)
-    """Of that run: docs/reference/simulation-metrics.md."""
+    """The metrics of that run; see docs/reference/simulation-metrics.md."""
     swarm: dict[str, Any] = field(repr=False)
-    """What `patina sim swarm --json` has printed."""
+    """The output of `patina sim swarm --json`."""
 
 
 class SimulationFailed(AssertionError):
-    """A scenario does not do what its test expects. One that cannot be run is no such failure."""
+    """A scenario did not behave as its test expects. Not raised for a scenario that cannot be run."""
 
     outcome: Outcome

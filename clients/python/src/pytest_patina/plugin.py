@@ -1,4 +1,4 @@
-"""What pytest loads for every suite, also for those that know nothing of Patina: it imports the rest when a fixture is asked for."""
+"""The entry point that pytest loads for every suite. It imports the rest only when a fixture is requested."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("patina", "clusters and simulations of Patina")
     for name, kind, what in (
-        ("executable", "PATH", "the executable (default: the variable PATINA, else patina of the path)"),
+        ("executable", "PATH", "the executable (default: $PATINA, else patina from PATH)"),
         ("reports", "FOLDER", "where reports and the logs of failed tests go (default: patina-reports in the rootdir)"),
-        ("nodes", "N", "agents of a cluster whose test does not say (default: 3)"),
+        ("nodes", "N", "number of agents, unless the test sets it (default: 3)"),
         ("timeout", "SECONDS", "how long a cluster may take to start, stop or settle (default: 120)"),
     ):
         group.addoption(f"--patina-{name}", metavar=kind, help=what)
@@ -28,9 +28,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
             parser.addini(f"patina_{name}", what, type=str | int | float, default="")
         else:
             parser.addini(f"patina_{name}", what)
-    parser.addini("patina_schema", "schema files or folders of a cluster whose test does not say", type="args")
-    group.addoption("--patina-seeds", metavar="N", type=int, help="run so many seeds in each simulation, whatever its test says")
-    group.addoption("--patina-seed", metavar="SEED", type=int, help="run this seed alone in each simulation")
+    parser.addini("patina_schema", "schema files or directories, unless the test sets them", type="args")
+    group.addoption("--patina-seeds", metavar="N", type=int, help="run this many seeds in each simulation, overriding the test")
+    group.addoption("--patina-seed", metavar="SEED", type=int, help="run only this seed in each simulation")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -39,7 +39,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def _patina_testbed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Testbed]:
-    # Under a name of its own, because a suite may well have a fixture `patina` already.
+    # This fixture has a private name, because a suite may already have one called `patina`.
     from .testbed import Testbed
 
     with closing(Testbed(request.node, tmp_path_factory)) as testbed:
@@ -54,12 +54,12 @@ def patina(_patina_testbed: Testbed) -> Testbed:
 
 @pytest.fixture
 def patina_cluster(_patina_testbed: Testbed) -> Cluster:
-    """Real agents that know each other, as the marker `patina` says: `.clients`, `.settle()`, `.partition([0])`, `[0].kill()`."""
+    """A cluster of real agents, configured by the `patina` marker: `.clients`, `.settle()`, `.partition([0])`, `[0].kill()`."""
     __tracebackhide__ = True
     return _patina_testbed.cluster()
 
 
-# The older kind of wrapper, because this is loaded by whatever pytest a suite has.
+# An old-style wrapper, because any version of pytest may load this.
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()

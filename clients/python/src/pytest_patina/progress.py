@@ -1,4 +1,4 @@
-"""How far a simulation is, past pytest's capture."""
+"""Shows a simulation's progress, bypassing pytest's output capture."""
 
 import contextlib
 import sys
@@ -9,11 +9,11 @@ import pytest
 
 BAR_COLUMNS = 20
 LINE_SECONDS = 30.0
-"""Without a terminal there is a line so often: a short run says nothing, and a long one is not taken for dead."""
+"""The interval between progress lines without a terminal. A short run prints nothing, and a long one does not look hung."""
 
 
 class Progress:
-    """On a terminal a bar behind what pytest has written, of which nothing stays. Workers of xdist share theirs, and write lines."""
+    """On a terminal, a temporary bar after pytest's output. xdist workers share a terminal, so they print lines instead."""
 
     def __init__(self, item: pytest.Item, name: str) -> None:
         self._config = item.config
@@ -27,7 +27,7 @@ class Progress:
     def show(self, done: int, count: int) -> None:
         if self._has_terminal:
             writer = self._config.get_terminal_writer()
-            # A line that wraps cannot be taken back.
+            # A line that wraps cannot be erased.
             room = writer.fullwidth - writer.width_of_current_line % writer.fullwidth - 1
             filled = BAR_COLUMNS * done // max(count, 1)
             texts = (f" [{'#' * filled:-<{BAR_COLUMNS}}] {done}/{count} seeds", f" {done}/{count}")

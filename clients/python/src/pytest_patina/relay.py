@@ -1,4 +1,4 @@
-"""The network of a cluster, which can be cut without root."""
+"""A cluster's network, which can be partitioned without root."""
 
 import contextlib
 import selectors
@@ -9,11 +9,11 @@ from collections.abc import Sequence
 LOOPBACK = "127.0.0.1"
 DATAGRAM_BYTES = 65_535
 BUFFER_BYTES = 4 << 20
-"""For each node, if the system allows so much. What does not fit is lost, and QUIC sends it again."""
+"""The socket buffer per node, if the system allows it. Datagrams that do not fit are dropped, and QUIC retransmits them."""
 
 
 class Relay:
-    """Each node tells the others a port of the relay as its own. What node a sends to that of b leaves for b from that of a."""
+    """A UDP relay. Each node advertises a relay port. What node A sends to B's relay port is forwarded to B from A's relay port."""
 
     def __init__(self, count: int) -> None:
         self._lock = threading.Lock()
@@ -36,7 +36,7 @@ class Relay:
             self._opened = stack.pop_all()
 
     def connect(self, node: int, port: int | None) -> None:
-        """Says where the agent of a node listens; None when there is none, and the port may be somebody else's."""
+        """Sets the port of a node's agent. None means that it is down, and another program may have the port."""
         with self._lock:
             self._behind.pop(node, None)
             if port is not None:
@@ -44,7 +44,7 @@ class Relay:
             self._senders = {address: each for each, address in self._behind.items()}
 
     def divide(self, sides: Sequence[int]) -> None:
-        """Once this returns, only nodes with the same number in `sides` hear each other."""
+        """Once this returns, only nodes with the same number in `sides` can reach each other."""
         with self._lock:
             self._sides = sides
 
@@ -59,7 +59,7 @@ class Relay:
             for key, _ in self._selector.select():
                 if key.data is None:
                     return
-                with contextlib.suppress(OSError):  # The fate of one datagram.
+                with contextlib.suppress(OSError):  # An error only loses this datagram.
                     self._pass_on(key.data)
 
     def _pass_on(self, receiver: int) -> None:

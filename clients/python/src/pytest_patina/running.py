@@ -1,4 +1,4 @@
-"""Runs a command of the simulator for its JSON."""
+"""Runs a simulator command and returns its JSON output."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ from typing import Any
 from .lifeline import Lifeline
 
 SAID_BYTES = 8_000
-"""So much of the end of standard error is kept."""
+"""How many trailing bytes of standard error are kept."""
 PROGRESS = re.compile(rb"(?:\r\x1b\[K)?(\d+) of (\d+) seeds, [^\r\n]*?seeds/s\n?")
 
 
@@ -22,13 +22,13 @@ PROGRESS = re.compile(rb"(?:\r\x1b\[K)?(\d+) of (\d+) seeds, [^\r\n]*?seeds/s\n?
 class Answer:
     code: int
     document: dict[str, Any] | None
-    """None when it has printed none."""
+    """None if the command printed no JSON."""
     said: str
-    """On standard error, without the progress."""
+    """Standard error, without the progress output."""
 
 
 def run(command: list[str], directory: Path, progress: Callable[[int, int], None] = lambda *_: None) -> Answer:
-    """However this ends, the command and its workers end too."""
+    """The command and its workers always end when this function exits."""
     with contextlib.ExitStack() as stack:
         output = stack.enter_context(tempfile.TemporaryFile())
         lifeline = stack.enter_context(contextlib.closing(Lifeline()))
@@ -56,7 +56,7 @@ def run(command: list[str], directory: Path, progress: Callable[[int, int], None
 
 
 def _channel() -> tuple[int, int]:
-    """A swarm tells a terminal ten times a second how far it is, and a pipe every ten seconds."""
+    """A swarm reports progress ten times per second to a terminal, but only every ten seconds to a pipe."""
     try:
         ours, theirs = os.openpty()
     except OSError:
@@ -68,5 +68,5 @@ def _channel() -> tuple[int, int]:
 def _read(descriptor: int) -> bytes:
     try:
         return os.read(descriptor, SAID_BYTES)
-    except OSError:  # That is how a terminal ends.
+    except OSError:  # A pseudo-terminal signals its end with an error.
         return b""

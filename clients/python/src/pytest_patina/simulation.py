@@ -1,4 +1,4 @@
-"""Runs the seeds of a scenario, judges them as a test expects, and says what to do next."""
+"""Runs a scenario's seeds, compares the result with the test's expectation, and suggests the next commands."""
 
 import contextlib
 import json
@@ -18,9 +18,9 @@ from .progress import Progress
 
 WRITTEN = ("report.html", "report.json", "metrics.json", "trace.json", "trace.digests", "scenario.toml", "swarm.json")
 WRITTEN_BY_WHY = ("why.html", "why.json")
-"""What an earlier run has left, and must not be taken for this one's."""
+"""Files that an earlier run may have left, which must not be mistaken for this run's."""
 WITHOUT_REPORT = {"the run ends", "the process survives"}
-"""A seed that fails so would do the same again in place of writing one."""
+"""A seed that fails these checks would crash or hang again instead of writing a report."""
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ class Simulation:
             (self.folder / name).unlink(missing_ok=True)
         swarm, said = self._swarm()
         if self.fails and swarm["failures"] and not any(map(self._is_expected, _failures(swarm))):
-            # Which failure ends a swarm depends on the speed of its processes, and the verdict must not.
+            # Which failure stops a swarm depends on timing, and the verdict must not.
             swarm, said = self._swarm("--keep-going")
         (self.folder / "swarm.json").write_text(json.dumps(swarm, indent=2) + "\n", encoding="utf-8")
         failures = _failures(swarm)
@@ -97,16 +97,16 @@ class Simulation:
             return lines + ([] if outcome.report else said.splitlines()) + self._commands(failure.seed, outcome)
         if self.fails:
             return [f"{name} was expected to {expected}, and holds with all {outcome.runs} seeds from {swarm['from']}"]
-        # One seed that is looked at again need not show what one of many must.
+        # A single replayed seed need not cover what a whole swarm must.
         if not swarm["covered"] and self.item.config.getoption("patina_seed") is None:
             missed = ", ".join(each["check"] for each in swarm["coverage"] if not each["seeds"])
-            return [f"{name} wants this to happen, and it does in none of {outcome.runs} seeds: {missed}"]
+            return [f"{name} requires this to happen, but it happens in none of {outcome.runs} seeds: {missed}"]
         if not run["checks"] or swarm.get("runs_unjudged") == outcome.runs:
             return [f"{name} shows nothing: no check could be judged with any seed", *(f"  {line}" for line in _unjudged(swarm))]
         return []
 
     def _commands(self, seed: int, outcome: Outcome) -> list[str]:
-        """For a shell in the folder where pytest was called."""
+        """Returns commands for a shell in the directory where pytest was started."""
         on_path = shutil.which("patina")
         program = "patina" if on_path and os.path.samefile(on_path, self.executable) else self.executable
         source = [self._short(self.file), "--seed", str(seed), "--swarm", *self._sets()]
@@ -131,7 +131,7 @@ def _failures(swarm: dict[str, Any]) -> list[Failure]:
 
 
 def _unjudged(swarm: dict[str, Any]) -> list[str]:
-    """Those of half the seeds or more: where faults are drawn, a few runs that do not come to rest are usual."""
+    """The checks that could not judge at least half of the seeds. With random faults, a few runs that never settle are normal."""
     return [
         f"{each['seeds']} of {swarm['runs']} seeds say nothing of {each['check']}; seed {each['seed']}: {each['detail']}"
         for each in swarm.get("unjudged", [])

@@ -1,4 +1,4 @@
-"""The fixture `patina`: simulations and clusters that know their test."""
+"""The `patina` fixture: simulations and clusters that belong to a test."""
 
 import collections
 import contextlib
@@ -18,9 +18,9 @@ MARKER_KEYS = ("nodes", "schema", "sql", "settings")
 
 
 class Testbed:
-    """A relative path is looked for beside the test's file, then in the rootdir."""
+    """Relative paths are resolved against the test's directory first, then against the rootdir."""
 
-    __test__ = False  # Its name begins as those of classes of tests do.
+    __test__ = False  # Keeps pytest from collecting this class because of its name.
 
     def __init__(self, item: pytest.Item, folders: pytest.TempPathFactory) -> None:
         self._item = item
@@ -37,26 +37,26 @@ class Testbed:
         fails: bool | str = False,
         jobs: int | None = None,
     ) -> Outcome:
-        """Simulates a scenario as `patina sim swarm` does, and raises `SimulationFailed` at the first seed that fails.
+        """Simulates a scenario like `patina sim swarm`, and raises `SimulationFailed` at the first failing seed.
 
-        - `seeds`: how many, or which: `range(7, 8)`. Without it, as many as the range in `run.seeds` has, or 100.
+        - `seeds`: a count, or a range such as `range(7, 8)`. The default is the size of the range in `run.seeds`, or 100.
         - `overrides`: as with `--set`, such as `{"topology.nodes": 5, "link.*.loss": "2%"}`.
-        - `fails`: some seed has to fail; with a text, in a check that has it in its name.
-        - `jobs`: processes at a time. Without it one for each core; workers of xdist share the cores out.
+        - `fails`: expects some seed to fail. With a string, the failed check's name must contain it.
+        - `jobs`: the number of processes. The default is one per core, divided among xdist workers.
         """
         __tracebackhide__ = True
         config = self._item.config
         if isinstance(seeds, range) and (seeds.step != 1 or seeds.start < 0):
-            raise ValueError(f"seeds follow each other, from 0 or above: {seeds!r} does not")
+            raise ValueError(f"seeds must be consecutive and not negative, unlike {seeds!r}")
         first, count = (seeds.start, len(seeds)) if isinstance(seeds, range) else (None, seeds)
         if (seed := config.getoption("patina_seed")) is not None:
             first, count = seed, 1
         elif (wanted := config.getoption("patina_seeds")) is not None:
             count = wanted
         if count is not None and (type(count) is not int or count < 1):
-            raise ValueError(f"seeds is a number above 0, or a range that is not empty, and not {count!r}")
+            raise ValueError(f"seeds must be a number above 0 or a non-empty range, not {count!r}")
         if fails == "" or not isinstance(fails, bool | str):
-            raise ValueError("fails is True, or a part of the name of a check")
+            raise ValueError("fails must be True, or a part of the name of a check")
         if jobs is None and (workers := getattr(config, "workerinput", {}).get("workercount")):
             jobs = max(1, len(os.sched_getaffinity(0)) // workers)
         sets = [f"{path}={str(value).lower() if isinstance(value, bool) else value}" for path, value in (overrides or {}).items()]
@@ -66,13 +66,13 @@ class Testbed:
             folder = artefacts.folder(self._item, file.stem if self._names[file.stem] == 1 else f"{file.stem}.{self._names[file.stem]}")
         except OSError as error:
             advice = "Name another folder with --patina-reports=FOLDER, or with patina_reports in the ini file"
-            raise pytest.fail.Exception(f"there is no place for the reports: {error}. {advice}", pytrace=False) from None
+            raise pytest.fail.Exception(f"cannot create the reports directory: {error}. {advice}", pytrace=False) from None
         return Simulation(self._item, executable, file, sets, first, count, jobs, fails, folder).run()
 
     def cluster(
         self, nodes: int | None = None, *, schema: Paths | None = None, sql: str | None = None, settings: Mapping[str, object] | None = None
     ) -> Cluster:
-        """Starts a `Cluster` that ends with the test. What is not said here is taken from the nearest marker, then from the options."""
+        """Starts a `Cluster` that ends with the test. Omitted arguments come from the nearest marker, then from the options."""
         __tracebackhide__ = True
         config = self._item.config
         said = self._said({"nodes": nodes, "schema": schema, "sql": sql, "settings": settings})
@@ -99,7 +99,7 @@ class Testbed:
         self._clusters.close()
 
     def _said(self, arguments: dict[str, Any]) -> dict[str, Any]:
-        """Module, class, function, call: the later word holds. Settings add up; tables are all from one of them."""
+        """Merges module, class, function and call, where the later one wins. Settings are combined; tables come from only one."""
         __tracebackhide__ = True
         markers = list(self._item.iter_markers("patina"))
         for marker in markers:

@@ -1,3 +1,5 @@
+import PatinaCore
+
 // Goal: every HTTP error carries a code, bodies change only on request, and the manual lists exactly the declared codes.
 
 import Foundation

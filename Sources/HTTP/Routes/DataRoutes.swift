@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaCore
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore

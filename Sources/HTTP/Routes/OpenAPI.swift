@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaProtocol
 import PatinaWeb
 

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaJSON
 import PatinaProtocol
 import PatinaWeb

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import PatinaCore
 import PatinaIO
 import Synchronization
 

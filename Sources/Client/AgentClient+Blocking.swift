@@ -35,7 +35,7 @@ extension AgentClient {
             for endpoint in try agents.urls[0].blockingEndpoints() {
                 do throws(HTTPClientError) {
                     var client = HTTPClient(endpoint, timeout: timeout)
-                    client.timeLimit = min(connectTimeout, timeout)
+                    client.connectTimeout = min(connectTimeout, timeout)
                     return (try client.send(encoded(request, at: 0, token: token)), place)
                 } catch {
                     guard case .unreachable = error else { throw error }
